@@ -65,6 +65,8 @@ from .inventory import load as load
 from .lab import Lab as Lab
 from .lab import lab_of_inventory as lab_of_inventory
 from .node import Node as Node
+from .node.login_checks import checked_by_login as checked_by_login
+from .node.transfer_progress import show_transfer as show_transfer
 from .paths import state_folder as state_folder
 from .reports.progress import show_progress as show_progress
 from .reports.terminal import print_report as print_report
@@ -76,7 +78,6 @@ from .results import Survey as Survey
 from .rollback.apply import Rollback as Rollback
 from .rollback.apply import WriteFile as WriteFile
 from .rollback.apply import apply_with_rollback as apply_with_rollback
-from .rollback.login import checked_by_login as checked_by_login
 from .secret import Secret as Secret
 from .selection import Selector as Selector
 from .selection import all_hosts as all_hosts
@@ -92,7 +93,6 @@ from .settings import Text as Text
 from .settings import settings_of as settings_of
 from .text import format_size as format_size
 from .text import join_words as join_words
-from .transfers import show_transfer as show_transfer
 from .watching import only_reads as only_reads
 
 def open(path: str | pathlib.Path = "inventory") -> nornir.core.Nornir: ...

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.execution.turns import Turns
-    from nornir_stack.remote_files.files import FileState
+    from nornir_stack.remote_files.states import FileState
 
 _MIN_SECONDS = 0.01
 _NEVER = Event()

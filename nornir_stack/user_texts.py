@@ -14,7 +14,7 @@ from types import FrameType
 from nornir.core.task import Task
 
 from nornir_stack.redaction import MASK, SecretText, contains_secret
-from nornir_stack.remote_files.files import split_windows
+from nornir_stack.remote_files.secret_modes import split_windows
 from nornir_stack.reveals import frames_from, is_library, revealed_by, revealed_for
 from nornir_stack.secret import Secret, reveal
 from nornir_stack.spellings import find_spellings, is_weak
@@ -23,7 +23,7 @@ _WORD = re.compile(r"(?:[^\W_]|[\udc80-\udcff])+")
 # The result of a hash or an encoding: letters and digits in turn, or bytes that are not text. Not `ed25519` or `ExecStart`.
 _ENCODED = re.compile(r"(?=.{8})(?=.*\d[A-Za-z]+\d|.*\d[A-Za-z]{4}|.*[a-z][A-Z]{2,}[a-z]+[A-Z]{2})|.*[\udc80-\udcff]")
 _KEY = re.compile(r"\s*(?:export )?[\"'<]?(?P<name>[A-Za-z][\w.-]*)[\"']?(?:\s*[=:>]\s*|\s+)")
-_WRITING_MODULES = {__name__, "nornir_stack.arguments", "nornir_stack.node", "nornir_stack.rollback.apply"}
+_WRITING_MODULES = {__name__, "nornir_stack.arguments", "nornir_stack.node.files", "nornir_stack.rollback.apply"}
 
 
 def has_secret(task: Task, text: str) -> bool:

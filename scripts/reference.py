@@ -64,7 +64,6 @@ _TOPICS = {
     "reports": "Show a run",
     "alerts": "Report problems once",
     "rollback": "Network changes with a rollback",
-    "transfers": "Progress of a transfer",
     "settings": "Settings",
     "secret": "Secrets",
     "connections": "Other connections",
@@ -397,7 +396,10 @@ def _public(name: str, value: Any) -> Iterator[str]:
 
 def _members(value: type[Any]) -> Iterator[str]:
     lines = []
-    for member, found in vars(value).items():
+    members: dict[str, Any] = {}
+    for part in reversed(value.__mro__ if value is nornir_stack.Node else [value]):
+        members |= vars(part)
+    for member, found in members.items():
         function = property(found.func) if isinstance(found, cached_property) else found
         if member.startswith("_") or not (inspect.isfunction(function) or isinstance(function, (property, classmethod))):
             continue

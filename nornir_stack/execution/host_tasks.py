@@ -35,9 +35,9 @@ from nornir_stack.errors import (
     UsageError,
 )
 from nornir_stack.execution.placement import THIS_MACHINE, Placement
+from nornir_stack.node.transfer_progress import ON_PROGRESS
 from nornir_stack.redaction import redact
 from nornir_stack.results import Attempt, HostReport, Result, Status, TaskReport, function_name, worst_status
-from nornir_stack.transfers import ON_PROGRESS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from nornir.core.exceptions import PluginNotRegistered
 
-from nornir_stack import unfinished_writes
 from nornir_stack.execution import locks
+from nornir_stack.node import unfinished_writes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

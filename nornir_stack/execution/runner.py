@@ -23,9 +23,9 @@ from nornir_stack.execution.signals import SignalHandler, hide_traceback
 from nornir_stack.execution.subtasks import accepts_dry_run
 from nornir_stack.execution.threads import MAX_WORKERS, DeadlineRunner, HostRunner
 from nornir_stack.execution.turns import Turns
+from nornir_stack.node.unfinished_writes import call_task
 from nornir_stack.results import HostReport, Report, Result, StageReport, Status
 from nornir_stack.unfiltered import unfiltered
-from nornir_stack.unfinished_writes import call_task
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -8,6 +8,8 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from nornir_stack.redaction import MASK, SecretText, hide_secrets, redact_line, redact_lines
+from nornir_stack.remote_files.states import LINK, FileState
+from nornir_stack.secret import reveal
 from nornir_stack.spellings import is_weak
 
 _CONTEXT = 3
@@ -19,6 +21,52 @@ _PUBLIC_KEY = re.compile(r"(?<!\S)(?:ssh|ecdsa|sk)-\S+ AAAA.*")  # an operator m
 _WORD = re.compile(r"\w+")
 _FIRST_WORD = re.compile(r"\s*['\"]?[^\s=:('\"]*")
 _SEPARATOR = re.compile(r"[\s=:('\"]*")
+
+
+def lost_lines(now: FileState, content: bytes) -> list[str]:
+    """List the lines of a file that a new content lacks, without comments and secrets.
+
+    If not everybody may read the file, only count the lines.
+    """
+    kept = set(content.splitlines())
+    lines = [line.strip() for line in (now.content or b"").splitlines() if line not in kept]
+    lost = [line for line in lines if line and not line.startswith(b"#")]
+    if lost and now.is_private:
+        return [f"{len(lost)} lines that only some users may read"]
+    return redact_lines(b"\n".join(lost).decode("utf-8", "replace"))
+
+
+def unified_diff(path: str, old: bytes | None, new: bytes | str | None, *, is_private: bool = False) -> str:
+    """Return a unified diff without secrets. None means: no file. Binary files have one line."""
+    before, after = old or b"", reveal(new)
+    if before == after and (old is None) == (new is None):
+        return ""
+    if b"\0" in before or b"\0" in after:
+        return f"--- {path}\n+++ {path}\nbinary: {len(before)} bytes before, {len(after)} after\n"
+    text = [
+        side if side is None or isinstance(side, SecretText) else reveal(side).decode("utf-8", "replace") for side in (old, new)
+    ]
+    diff = redacted_diff(path, *text, is_private=is_private)
+    return diff or f"--- {path}\n+++ {path}\nonly bytes that are not UTF-8 text differ\n"
+
+
+def write_diff(path: str, now: FileState | None, content: bytes | str) -> str:
+    """Return the diff of a file that is replaced. Of a large file only the size is known."""
+    if now is not None and now.content is None:
+        return f"--- {path}\n+++ {path}\n{now.size} bytes before, {len(reveal(content))} after\n"
+    return unified_diff(path, now.content if now else None, content, is_private=bool(now and now.is_private))
+
+
+def removal_diff(path: str, now: FileState) -> str:
+    """Return the diff of a removed file or link. Private content is not shown: it may have old secrets."""
+    if now.content is not None and not now.link and not now.is_private:
+        return unified_diff(path, now.content, None)
+    what = f"{now.size} bytes" if now.kind.startswith("regular") else now.kind
+    if now.content is not None:
+        what += " that only some users may read"
+    if now.link:
+        what = "a link" if now.kind == LINK else f"a link to {now.path}"
+    return f"--- {path}\n+++ /dev/null\n-{what}\n"
 
 
 def redacted_diff(path: str, old: str | None, new: str | None, *, is_private: bool = False) -> str:

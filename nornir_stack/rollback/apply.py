@@ -22,7 +22,10 @@ from nornir_stack.errors import (
 )
 from nornir_stack.paths import ROLLBACK_FOLDER
 from nornir_stack.redaction import redacted_end
-from nornir_stack.remote_files import files
+from nornir_stack.remote_files.diffs import write_diff
+from nornir_stack.remote_files.secret_modes import choose_mode
+from nornir_stack.remote_files.shell import file_commands
+from nornir_stack.remote_files.states import FileState
 from nornir_stack.rollback import scripts
 from nornir_stack.rollback.losses import find_losses
 from nornir_stack.rollback.snapshot import Snapshot, parse_snapshot
@@ -34,7 +37,8 @@ if TYPE_CHECKING:
 
     from nornir_stack.commands import Output
     from nornir_stack.connections.shell.connection import ShellConnection
-    from nornir_stack.node import Node, WatchedShell
+    from nornir_stack.node import Node
+    from nornir_stack.node.commands import WatchedShell
 
     NetworkCheck = Callable[[Node], Sequence[str]]
 
@@ -134,21 +138,21 @@ def apply_with_rollback(
     )
 
 
-def _trace(node: Node, step: WriteFile, now: files.FileState | None) -> WriteFile:
+def _trace(node: Node, step: WriteFile, now: FileState | None) -> WriteFile:
     return WriteFile(step.path, trace_reveals(node.task, step.content, now.content if now else None), step.mode)
 
 
-def _write_command(step: WriteFile, now: files.FileState | None) -> Command:
-    mode = files.choose_mode(step.path, step.content, now, mode=step.mode, owner="")
-    return files.write_command(step.path, reveal(step.content), mode=mode, now=now)
+def _write_command(step: WriteFile, now: FileState | None) -> Command:
+    mode = choose_mode(step.path, step.content, now, mode=step.mode, owner="")
+    return file_commands.write_command(step.path, reveal(step.content), mode=mode, now=now)
 
 
-def _diff(steps: Sequence[Command | WriteFile], now: Mapping[str, files.FileState | None], why: Sequence[str]) -> str:
+def _diff(steps: Sequence[Command | WriteFile], now: Mapping[str, FileState | None], why: Sequence[str]) -> str:
     parts = []
     for step in steps:
         if isinstance(step, WriteFile):
             content = step.content if isinstance(step.content, str) else reveal(step.content)
-            parts.append(files.write_diff(step.path, now[step.path], content))
+            parts.append(write_diff(step.path, now[step.path], content))
     lines = [f"-{sentence}\n" for sentence in why] + [f"+{step.line}\n" for step in steps if isinstance(step, Command)]
     if lines:
         parts += ["--- network\n+++ network\n", *lines]

@@ -6,8 +6,8 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, UsageError, file_operations, parses_arguments
-from nornir_stack.file_operations import Checkout, Fetched, TreeChanges
+from nornir_stack import Node, Result, UsageError, file_tasks, parses_arguments
+from nornir_stack.file_tasks import Checkout, Fetched, TreeChanges
 lazy from nornir_stack.tasks.system.templates import render_file
 
 __all__ = ["Checkout", "Fetched", "TreeChanges", "checkout", "download", "fetch", "link", "tree", "unpack", "upload"]
@@ -26,7 +26,7 @@ def upload(task: Task, *, source: str, path: str, mode: str = "", owner: str = "
         owner: Such as `root:app`. By default the file keeps its owner.
     """
     node = Node(task)
-    return node.result(file_operations.upload_file(node, source, path, mode=mode, owner=owner))
+    return node.result(file_tasks.upload_file(node, source, path, mode=mode, owner=owner))
 
 
 @parses_arguments
@@ -41,7 +41,7 @@ def fetch(task: Task, *, path: str, to: str) -> Result[Fetched]:
         to: A folder on this machine.
     """
     node = Node(task)
-    return node.result(file_operations.fetch_file(node, path, to))
+    return node.result(file_tasks.fetch_file(node, path, to))
 
 
 @parses_arguments
@@ -73,9 +73,9 @@ def tree(
     if values and not templates:
         raise UsageError("values are for templates. Add templates=yes.")
     render = partial(render_file, folder=source, values={"host": task.host, **(values or {})}) if templates else None
-    wanted = file_operations.scan_tree(source, exclude, render)
+    wanted = file_tasks.scan_tree(source, exclude, render)
     node = Node(task)
-    return node.result(file_operations.write_tree(node, wanted, path, delete=delete, owner=owner))
+    return node.result(file_tasks.write_tree(node, wanted, path, delete=delete, owner=owner))
 
 
 @parses_arguments
@@ -92,7 +92,7 @@ def download(task: Task, *, url: str, path: str, sha256: str, mode: str = "", ow
         owner: Such as `root:app`. By default the file keeps its owner.
     """
     node = Node(task)
-    return node.result(file_operations.download_file(node, url, path, sha256=sha256, mode=mode, owner=owner))
+    return node.result(file_tasks.download_file(node, url, path, sha256=sha256, mode=mode, owner=owner))
 
 
 @parses_arguments
@@ -108,7 +108,7 @@ def unpack(task: Task, *, archive: str, path: str, strip: bool = False, owner: s
         owner: Such as `app:app`. By default root. The owners in the archive are ignored.
     """
     node = Node(task)
-    return node.result(file_operations.unpack_archive(node, archive, path, strip=strip, owner=owner))
+    return node.result(file_tasks.unpack_archive(node, archive, path, strip=strip, owner=owner))
 
 
 @parses_arguments
@@ -120,7 +120,7 @@ def link(task: Task, *, path: str, target: str) -> Result[bool]:
         target: What it points to. That may be relative to the folder of the link, and need not exist.
     """
     node = Node(task)
-    return node.result(file_operations.write_link(node, path, target))
+    return node.result(file_tasks.write_link(node, path, target))
 
 
 @parses_arguments
@@ -137,4 +137,4 @@ def checkout(task: Task, *, repository: str, path: str, revision: str = "HEAD", 
         owner: Such as `app:app`. By default a new folder belongs to root.
     """
     node = Node(task)
-    return node.result(file_operations.check_out(node, repository, path, revision=revision, owner=owner))
+    return node.result(file_tasks.check_out(node, repository, path, revision=revision, owner=owner))

@@ -3,32 +3,35 @@ dangerous:
     danger: Sends every change, unless the run is dry, read-only, interrupted or late.
     tests:
       - tests/unit/execution/test_safety_rules.py
-      - tests/unit/file_operations/test_attempts.py
+      - tests/unit/file_tasks/test_attempts.py
       - tests/unit/test_changes.py
       - tests/unit/test_changes_recent.py
       - tests/unit/test_promises.py
     rules: [Deadline.with_timeout, Deadline.check, Deadline.check_finished, _is_dry_run, ChangeGate.read, ChangeGate.recent]
     survivors:
       "ChangeGate.recent: no operand: self.pending": The pending change has also discarded all earlier answers.
-  nornir_stack/node.py:
-    danger: Overwrites and deletes files, and runs commands that can cut the connection.
+  nornir_stack/node/commands.py:
+    danger: Runs commands that can cut the connection.
     tests:
       - tests/unit/test_changes.py
       - tests/unit/rollback/test_apply_guards.py
       - tests/unit/execution/test_peers.py
       - tests/unit/execution/test_turns.py
       - tests/unit/test_node.py
-      - tests/unit/test_foreign_files.py
       - tests/unit/test_promises.py
-    rules: [Node.wait_for_turn, Node.remove_file]
-  nornir_stack/file_operations/tree_plan.py:
+    rules: [BaseNode.wait_for_turn]
+  nornir_stack/node/files.py:
+    danger: Overwrites and deletes files.
+    tests: [tests/unit/test_changes.py, tests/unit/test_node.py, tests/unit/test_foreign_files.py, tests/unit/test_promises.py]
+    rules: [FileNode.remove_file]
+  nornir_stack/file_tasks/tree/comparison.py:
     danger: Decides which entries of a folder are replaced or deleted.
-    tests: [tests/unit/file_operations/test_trees.py]
+    tests: [tests/unit/file_tasks/test_trees.py]
   nornir_stack/rollback/apply.py:
     danger: Changes the network of a host, and stops the timer that would restore it.
     tests: [tests/unit/rollback/test_apply_guards.py, tests/unit/rollback/test_apply.py]
     rules: [_Confirmation.run, _Confirmation._wait_for_check, _Confirmation._raise_outcome]
-  nornir_stack/rollback/login.py:
+  nornir_stack/node/login_checks.py:
     danger: Stops the timer that would restore the keys of a host.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/test_login_files.py]
   nornir_stack/peers.py:

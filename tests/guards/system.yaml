@@ -95,7 +95,7 @@ dangerous:
       - tests/unit/openstack/deployment/test_https.py
   tasks/system/text_files.py:
     danger: Replaces and removes lines of any file.
-    tests: [tests/unit/file_operations/test_text_files.py]
+    tests: [tests/unit/file_tasks/test_text_files.py]
 harmless:
   tasks/system/package_file.py: Only passes a transaction to the code of `system.packages`, which has the guards.
   tasks/system/textfile.py: Only writes its own file of metrics.

@@ -9,9 +9,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import RefusedError, transfers
+from nornir_stack import RefusedError
 from nornir_stack.execution.history import read_events
 from nornir_stack.lab.host_system import wait_for
+from nornir_stack.node import transfer_progress
 from nornir_stack.tasks import galera
 from tests.integration.backup_lab import HOME, STORE, WIPE, Kept
 from tests.integration.cluster_lab import DATADIR, DB, inside, measured
@@ -185,7 +186,7 @@ def test_long_transfers_show_their_progress(
     inside(lab, "db1", f"mariadb my_test_db -e '{FILL}'")
     cluster.rows("SET wsrep_sync_wait = 1; SELECT COUNT(*) FROM my_test_db.large")
     well(cluster.run(galera.backup(storage_host=STORE)))
-    monkeypatch.setattr(transfers, "INTERVAL_SECONDS", 0.02)
+    monkeypatch.setattr(transfer_progress, "INTERVAL_SECONDS", 0.02)
 
     report = well(cluster.run(galera.restore(backup=cluster.labels()[-1], storage_host=STORE, replace_cluster="t")))
     events = read_events(report.run)

@@ -11,9 +11,10 @@ from tempfile import TemporaryDirectory
 import pytest
 from nornir.core.inventory import ConnectionOptions
 
-from nornir_stack import Chain, Stage, all_hosts, bind, hosts, sh, transfers
+from nornir_stack import Chain, Stage, all_hosts, bind, hosts, sh
 from nornir_stack.connections import get_shell
 from nornir_stack.connections.plugins import register_connections
+from nornir_stack.node import transfer_progress
 from nornir_stack.tasks import system
 from nornir_stack.testing import assert_idempotent
 from tests.integration.conftest import nornir
@@ -62,7 +63,7 @@ def test_a_large_file_goes_there_and_back_after_a_lost_connection(nr, tmp_path, 
     source.write_bytes(random.Random(1).randbytes(size))  # noqa: S311
     checksum = hashlib.sha256(source.read_bytes()).hexdigest()
     arguments = {"source": str(source), "path": "/home/kim/bundle", "owner": "kim:kim", "mode": "0640"}
-    monkeypatch.setattr(transfers, "INTERVAL_SECONDS", 0.001)
+    monkeypatch.setattr(transfer_progress, "INTERVAL_SECONDS", 0.001)
     done = []
 
     def cut_once(event):

@@ -162,7 +162,7 @@ def test_keys_that_lock_the_run_out_are_restored(nr):
 
 def test_the_host_restores_its_keys_without_the_run(nr, monkeypatch):
     """The run loses its connection after the write."""
-    monkeypatch.setattr("nornir_stack.rollback.login.UNDO_SECONDS", 5)
+    monkeypatch.setattr("nornir_stack.node.login_checks.UNDO_SECONDS", 5)
 
     def lose_connection(task):
         node = Node(task)

@@ -48,7 +48,7 @@ def _own_machine(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempP
     home = mkdtemp(dir=machines)
     monkeypatch.setenv("HOME", home)
     monkeypatch.setattr("nornir_stack.execution.locks.HOST_LOCK", f"{home}/lock")
-    monkeypatch.setattr("nornir_stack.remote_files.files.HOST_FOLDER", mkdtemp(dir=machines))
+    monkeypatch.setattr("nornir_stack.remote_files.shell.file_commands.HOST_FOLDER", mkdtemp(dir=machines))
     for name in USER_SETTINGS:
         monkeypatch.delenv(name, raising=False)
 

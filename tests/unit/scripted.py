@@ -33,7 +33,7 @@ from nornir_stack import Chain, Run, Selector, Stage, Survey, all_hosts, connect
 from nornir_stack.changes import ChangeGate, SignalEvent
 from nornir_stack.commands import Command, Output
 from nornir_stack.errors import ConnectError, ConnectReason
-from nornir_stack.remote_files import files
+from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.secret import reveal
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 
@@ -97,10 +97,10 @@ class ScriptedHost:
         self.answer(FACTS_PROBE, self._facts)
         self.answer("and the times of its files")  # no unit is older than its files
         self.answer("note the reload of")
-        self.answer(files._READ_STATE, self._read_file)
-        self.answer(files._WRITE, self._write_file)
-        self.answer(files._REMOVE, self._remove_file)
-        self.answer(files._MAKE_DIRECTORY, lambda command: self.folders.add(command.argv[4]))
+        self.answer(file_commands._READ_STATE, self._read_file)
+        self.answer(file_commands._WRITE, self._write_file)
+        self.answer(file_commands._REMOVE, self._remove_file)
+        self.answer(file_commands._MAKE_DIRECTORY, lambda command: self.folders.add(command.argv[4]))
 
     def answer(self, text: str, answer: Answer = "") -> None:
         """Answer each command that has `text` in its label, its script or its words. The newest matching answer counts.
@@ -317,7 +317,7 @@ class _Clock(threading.local):
 
 
 _CLOCK = _Clock()
-_WAITING_MODULES = ("nornir_stack.tasks.", "nornir_stack.execution.chain_run", "nornir_stack.node")
+_WAITING_MODULES = ("nornir_stack.tasks.", "nornir_stack.execution.chain_run", "nornir_stack.node.commands")
 
 
 def skip_waits(patch: pytest.MonkeyPatch) -> None:

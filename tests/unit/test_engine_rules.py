@@ -26,7 +26,8 @@ from nornir_stack.execution.history import read_events
 from nornir_stack.execution.requirements import require_installed
 from nornir_stack.execution.threads import survey
 from nornir_stack.node import Node
-from nornir_stack.remote_files.files import DIFF_BYTES, edit_lines
+from nornir_stack.remote_files.lines import edit_lines
+from nornir_stack.remote_files.states import DIFF_BYTES
 from nornir_stack.results import Report, Result, Status
 from nornir_stack.secret import Secret
 from nornir_stack.selection import Selector, all_hosts, role

@@ -7,7 +7,7 @@ import pytest
 from nornir_stack import Node, bind, checked_by_login
 from nornir_stack.execution.consent import Answer, Consent
 from nornir_stack.execution.executor import execute
-from nornir_stack.file_operations.archives import _name_of_mark
+from nornir_stack.file_tasks.unpack import _name_of_mark
 from nornir_stack.tasks import system
 from tests.unit.execution.test_consent import chain_of
 from tests.unit.fleets import fleet
@@ -125,7 +125,7 @@ def test_a_checkout_over_the_keys_is_tried(site):
 
 def test_a_new_owner_of_an_unpacked_home_is_tried(site, monkeypatch):
     """The keys get that owner too."""
-    monkeypatch.setattr("nornir_stack.host_files.run_together", lambda commands, run: map(run, commands))
+    monkeypatch.setattr("nornir_stack.node.file_access.run_together", lambda commands, run: map(run, commands))
     answer_logins(site, login=1)
     mark = _name_of_mark(hashlib.sha256(b"archive").hexdigest(), strip=False)
     site["db1"].files.update({"/home.tar": "archive", f"/root/{mark}": ""})

@@ -10,7 +10,8 @@ from nornir_stack.connections.client import Client
 from nornir_stack.errors import RefusedError, SecretError
 from nornir_stack.redaction import MASK, SecretText, redact
 from nornir_stack.remote_files.diffs import redacted_diff
-from nornir_stack.remote_files.files import FileState, choose_mode
+from nornir_stack.remote_files.secret_modes import choose_mode
+from nornir_stack.remote_files.states import FileState
 from nornir_stack.secret import require_no_placeholder
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.config.apply import edit_config

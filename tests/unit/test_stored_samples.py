@@ -17,7 +17,7 @@ from nornir_stack import InventoryError, LaterFormatError, Report, Secret, Usage
 from nornir_stack.alerts import open_incidents
 from nornir_stack.connections.tempest import parse_identities
 from nornir_stack.execution.history import read_events
-from nornir_stack.remote_files import files
+from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.scheduler.files import owner
 from nornir_stack.tasks.maintenance.archives.status import _INSPECT
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import parse_record as parse_last_backup
@@ -144,15 +144,15 @@ def test_an_archive() -> None:
 def test_the_checksum_of_a_written_file(tmp_path, monkeypatch) -> None:
     """The file counts as ours with the old record and with the new one, which sha256sum can read too."""
     path = tmp_path / "sample.conf"
-    monkeypatch.setattr(files, "HOST_FOLDER", str(tmp_path))
+    monkeypatch.setattr(file_commands, "HOST_FOLDER", str(tmp_path))
     monkeypatch.setenv("HOME", str(tmp_path))
-    subprocess.run(files.write_command(str(path), b"ours\n").argv, input=b"ours\n", check=True)
+    subprocess.run(file_commands.write_command(str(path), b"ours\n").argv, input=b"ours\n", check=True)
     (record,) = tmp_path.rglob("sample.conf.sha256")
     subprocess.run(["sha256sum", "--check", "--strict", "--quiet", record], check=True)
 
     def is_foreign() -> bool:
-        output = subprocess.run(files.read_command(str(path)).argv, capture_output=True, check=True).stdout
-        return files.parse_state(output).is_foreign
+        output = subprocess.run(file_commands.read_command(str(path)).argv, capture_output=True, check=True).stdout
+        return file_commands.parse_state(output).is_foreign
 
     assert not is_foreign()
     shutil.copy(SAMPLES / "written.sha256", record)

@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack import Chain, Command, Node, Result, Stage, command, hosts, sh, show_transfer, transfers
+from nornir_stack import Chain, Command, Node, Result, Stage, command, hosts, sh, show_transfer
 from nornir_stack.connections.plugins import register_connections
+from nornir_stack.node import transfer_progress
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -24,7 +25,7 @@ COPY = 'for size in 100 300; do echo $size >"$1/done"; until grep -qsx $size "$1
 
 @pytest.fixture(autouse=True)
 def short_interval(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(transfers, "INTERVAL_SECONDS", 0.01)
+    monkeypatch.setattr(transfer_progress, "INTERVAL_SECONDS", 0.01)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     register_connections()
 

@@ -155,7 +155,7 @@ def test_outputs_hide_each_spelling_in_one_line(name):
 
 
 def test_a_large_content_is_private(nr, tmp_path, monkeypatch):
-    monkeypatch.setattr("nornir_stack.remote_files.batches.PIECE_BYTES", 40)
+    monkeypatch.setattr("nornir_stack.remote_files.shell.batches.PIECE_BYTES", 40)
     run(nr, lambda node: node.write_file(f"{tmp_path}/file", SPELLINGS["wrapped base64"](Secret(literal=VALUE).reveal())))
     assert mode(tmp_path / "file") == 0o600
 

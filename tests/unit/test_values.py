@@ -10,7 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nornir_stack import UsageError
-from nornir_stack.remote_files.files import choose_mode, new_directory
+from nornir_stack.remote_files.secret_modes import choose_mode
+from nornir_stack.remote_files.states import new_directory
 from nornir_stack.settings import Size
 from nornir_stack.tasks.galera.backups.target import parse_target
 from nornir_stack.values import (

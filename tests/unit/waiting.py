@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 def waiting_node(patch: pytest.MonkeyPatch, clock: Callable[[], float]) -> Any:
     """Return a node that can only run the real `wait_until`. Its pauses take no time."""
-    patch.setattr("nornir_stack.node.time", SimpleNamespace(monotonic=clock))
+    patch.setattr("nornir_stack.node.commands.time", SimpleNamespace(monotonic=clock))
     node: Any = SimpleNamespace(name="db1", dry_run=False, gate=SimpleNamespace(wait=lambda *_: None))
     node.wait_until = partial(Node.wait_until, node)
     return node

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.changes import Change
     from nornir_stack.execution.dask.tokens import RunLock
-    from nornir_stack.remote_files.files import FileState
+    from nornir_stack.remote_files.states import FileState
 
 
 @dataclass(frozen=True, kw_only=True)

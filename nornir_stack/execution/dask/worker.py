@@ -28,8 +28,8 @@ from nornir_stack.execution.dask.tokens import BEGAN, claim_token
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.execution.subtasks import DrySubtasks
 from nornir_stack.execution.turns import Turns
+from nornir_stack.node.unfinished_writes import call_task
 from nornir_stack.secret import RESOLVER
-from nornir_stack.unfinished_writes import call_task
 from nornir_stack.watching import FORBIDS_CHANGES
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Secret
-from nornir_stack.remote_files import files
+from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid
 from nornir_stack.tasks.ceph.parts.options import declared_options
 from tests.unit.fleets import fleet
@@ -78,7 +78,7 @@ class CephModel:
         host.answer("list the OSDs", lambda _: self._list_osds(state))
         host.answer("read the monitor", lambda _: self._read_monitor(state))
         host.answer("read the state of Ceph", lambda _: self._read_state(state))
-        host.answer(files._READ_STATE, lambda command: self._read_file(name, command))
+        host.answer(file_commands._READ_STATE, lambda command: self._read_file(name, command))
         host.answer("compare the user")
         host.answer("config dump", json.dumps(options))
         host.answer("mgr dump", '{"modules": []}')

@@ -10,7 +10,7 @@ import pytest
 
 from nornir_stack.commands import Command, command, sh
 from nornir_stack.connections.shell.protocol import INLINE_STDIN, PRELUDE, STDIN_END, command_script, nonce, shell_script
-from nornir_stack.remote_files import files
+from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.secret import reveal
 
 if TYPE_CHECKING:
@@ -79,7 +79,7 @@ def test_truncated_content_does_not_change_a_file(size: int, tmp_path: Path) -> 
     """The old file stays, and no partial or temporary file remains."""
     path, mark = tmp_path / "file", nonce()
     path.write_text("precious")
-    write = files.write_command(str(path), DATA[:size])
+    write = file_commands.write_command(str(path), DATA[:size])
     script = command_script(write.argv, DATA[:size], mark)
     if size > INLINE_STDIN:
         sent(["dash"], script, mark, DATA[: size // 2])
@@ -93,7 +93,7 @@ def test_content_of_the_wrong_length_does_not_change_a_file(given: bytes, tmp_pa
     """Something between this machine and the file may lose data."""
     path = tmp_path / "file"
     path.write_text("precious")
-    write = files.write_command(str(path), b"only half of this")
+    write = file_commands.write_command(str(path), b"only half of this")
     done = subprocess.run(write.argv, input=given, capture_output=True, check=False)
     assert done.returncode != 0
     assert f"{len(given)} of 17 bytes" in done.stderr.decode()
@@ -102,7 +102,7 @@ def test_content_of_the_wrong_length_does_not_change_a_file(given: bytes, tmp_pa
 
 def test_a_command_does_not_show_its_stdin() -> None:
     """Neither messages nor tracebacks contain the content of a written file."""
-    write = files.write_command("/etc/app.conf", b"password = tr0ub4dor", mode="0600", owner="root")
+    write = file_commands.write_command("/etc/app.conf", b"password = tr0ub4dor", mode="0600", owner="root")
     assert write.line == "write /etc/app.conf"
     for wanted in (write, command("cat", stdin="tr0ub4dor"), Command(("cat",), b"tr0ub4dor")):
         assert b"tr0ub4dor" in reveal(wanted.stdin)

@@ -17,7 +17,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from nornir_stack import Node, Stage, Survey, hosts, settings_of
-from nornir_stack.remote_files import files
+from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.tasks.galera import arbitrator
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member import exclusions
@@ -308,8 +308,8 @@ class System:
     def __post_init__(self) -> None:
         answer = self.host.answer
         answer(FACTS_PROBE, self._facts)
-        answer(files._WRITE, partial(self._change_file, self.host._write_file, "write"))
-        answer(files._REMOVE, partial(self._change_file, self.host._remove_file, "remove"))
+        answer(file_commands._WRITE, partial(self._change_file, self.host._write_file, "write"))
+        answer(file_commands._REMOVE, partial(self._change_file, self.host._remove_file, "remove"))
         for verb in ("systemctl enable --", "systemctl start --", "systemctl try-restart"):
             answer(verb, self._systemctl)
         for unit in ("mariadb.service", "mysql.service", "garb.service", "galera-health.socket", exclusions.UNIT):

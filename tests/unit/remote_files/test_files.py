@@ -14,7 +14,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nornir_stack.errors import UsageError
-from nornir_stack.remote_files import files
+from nornir_stack.remote_files.diffs import unified_diff
+from nornir_stack.remote_files.shell import file_commands
+from nornir_stack.remote_files.states import LINK, FileState, has_other_attributes, with_attributes
 from nornir_stack.secret import reveal
 
 if TYPE_CHECKING:
@@ -25,15 +27,15 @@ def run(command: Command) -> subprocess.CompletedProcess[bytes]:
     return subprocess.run(command.argv, input=reveal(command.stdin), capture_output=True, check=False)
 
 
-def read(path: Path) -> files.FileState:
-    now = files.parse_state(run(files.read_command(str(path))).stdout)
+def read(path: Path) -> FileState:
+    now = file_commands.parse_state(run(file_commands.read_command(str(path))).stdout)
     assert now is not None
     return now
 
 
 def write(path: Path, content: bytes, *, mode: str = "") -> subprocess.CompletedProcess[bytes]:
-    now = files.parse_state(run(files.read_command(str(path))).stdout)
-    return run(files.write_command(str(path), content, mode=mode, now=now))
+    now = file_commands.parse_state(run(file_commands.read_command(str(path))).stdout)
+    return run(file_commands.write_command(str(path), content, mode=mode, now=now))
 
 
 def test_look_gives_content_mode_and_owner(tmp_path: Path) -> None:
@@ -41,20 +43,20 @@ def test_look_gives_content_mode_and_owner(tmp_path: Path) -> None:
     path = tmp_path / "odd |name"
     path.write_bytes(b"\x00a\r\n|b\xff")
     path.chmod(0o640)
-    now = files.parse_state(run(files.read_command(str(path))).stdout)
+    now = file_commands.parse_state(run(file_commands.read_command(str(path))).stdout)
     assert now is not None
     assert (now.content, now.mode, now.path) == (b"\x00a\r\n|b\xff", "640", str(path))
 
 
 def test_look_at_nothing_and_at_a_folder(tmp_path: Path) -> None:
     """A missing file gives None. A broken link and a directory have no content."""
-    assert files.parse_state(run(files.read_command(str(tmp_path / "absent"))).stdout) is None
+    assert file_commands.parse_state(run(file_commands.read_command(str(tmp_path / "absent"))).stdout) is None
     for number, target in enumerate((tmp_path / "absent", tmp_path / "no" / "folder", tmp_path / "link2")):
         (tmp_path / f"link{number}").symlink_to(target)
-        link = files.parse_state(run(files.read_command(str(tmp_path / f"link{number}"))).stdout)
+        link = file_commands.parse_state(run(file_commands.read_command(str(tmp_path / f"link{number}"))).stdout)
         assert link is not None
-        assert (link.kind, link.content, link.link) == (files.LINK, None, True)
-    folder = files.parse_state(run(files.read_command(str(tmp_path))).stdout)
+        assert (link.kind, link.content, link.link) == (LINK, None, True)
+    folder = file_commands.parse_state(run(file_commands.read_command(str(tmp_path))).stdout)
     assert folder is not None
     assert (folder.kind, folder.content) == ("directory", None)
 
@@ -129,14 +131,14 @@ def test_missing_folder_is_a_sentence(tmp_path: Path) -> None:
 def test_relative_paths_are_refused() -> None:
     """The meaning of a relative path would depend on the current directory of the shell."""
     with pytest.raises(UsageError, match="absolute"):
-        files.read_command("etc/passwd")
+        file_commands.read_command("etc/passwd")
 
 
 @given(st.text(), st.text())
 def test_a_diff_is_empty_only_for_equal_content(old: str, new: str) -> None:
     """Different contents always have a diff."""
     a, b = old.encode("utf-8", "surrogatepass"), new.encode("utf-8", "surrogatepass")
-    assert (files.unified_diff("/x", a, b) == "") == (a == b)
+    assert (unified_diff("/x", a, b) == "") == (a == b)
 
 
 @pytest.mark.parametrize(
@@ -152,8 +154,8 @@ def test_a_diff_is_empty_only_for_equal_content(old: str, new: str) -> None:
 )
 def test_attributes(mode: str, owner: str, differs: bool) -> None:
     """Modes are compared as numbers. An empty mode or owner accepts any value."""
-    now = files.FileState("/x", "regular file", "644", "root", "root", 0, b"")
-    assert files.has_other_attributes(now, mode=mode, owner=owner) is differs
+    now = FileState("/x", "regular file", "644", "root", "root", 0, b"")
+    assert has_other_attributes(now, mode=mode, owner=owner) is differs
 
 
 def test_new_content_is_never_readable_by_more_than_may_read_the_file(tmp_path: Path) -> None:
@@ -166,7 +168,7 @@ def test_new_content_is_never_readable_by_more_than_may_read_the_file(tmp_path: 
         spy.parent.mkdir(exist_ok=True)
         spy.write_text(f'#!/bin/sh\nstat -c %a {tmp_path}/.nornir-stack.* >>{seen} 2>/dev/null\nexec /bin/{program} "$@"\n')
         spy.chmod(0o755)
-    command = files.write_command(str(path), b"secret", mode="0600")
+    command = file_commands.write_command(str(path), b"secret", mode="0600")
     with_spies = {**os.environ, "PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
     subprocess.run(command.argv, input=b"secret", check=True, env=with_spies)
     assert set(seen.read_text().split()) == {"600"}
@@ -198,7 +200,7 @@ def test_a_mounted_file_is_named(tmp_path: Path) -> None:
     path.write_text("old")
     mounted = ["unshare", "-m", "sh", "-c", 'mount --bind "$0" "$0" && exec "$@"', str(path)]
     done = subprocess.run(
-        [*mounted, *files.write_command(str(path), b"new").argv], input=b"new", capture_output=True, check=False
+        [*mounted, *file_commands.write_command(str(path), b"new").argv], input=b"new", capture_output=True, check=False
     )
     assert (done.returncode, b"is a mount point" in done.stderr, path.read_text()) == (1, True, "old")
 
@@ -224,6 +226,6 @@ def test_an_owner_can_be_a_number(tmp_path: Path) -> None:
     Source: https://github.com/ansible/ansible/issues/63224
     """
     now, ids = read(tmp_path), f"{tmp_path.stat().st_uid}:{tmp_path.stat().st_gid}"
-    assert not files.has_other_attributes(now, mode="", owner=ids)
-    assert files.has_other_attributes(now, mode="", owner="54321")
-    assert files.has_other_attributes(files.with_attributes(now, mode="", owner="other"), mode="", owner=ids)
+    assert not has_other_attributes(now, mode="", owner=ids)
+    assert has_other_attributes(now, mode="", owner="54321")
+    assert has_other_attributes(with_attributes(now, mode="", owner="other"), mode="", owner=ids)

@@ -6,15 +6,16 @@ import subprocess
 
 import pytest
 
-from nornir_stack.remote_files import files
+from nornir_stack.remote_files.shell import file_commands
+from nornir_stack.remote_files.states import LINK, FileState
 from nornir_stack.secret import reveal
 
 OPERATIONS = {
-    "read": files.read_command,
-    "write": lambda path: files.write_command(path, b"new", mode="0666"),
-    "attributes": lambda path: files.attributes_command(path, mode="0666", owner=""),
-    "remove": lambda path: files.remove_command(path, files.FileState(path, "regular file", "600", "", "", 0, None)),
-    "directory": lambda path: files.directory_command(f"{path}.d/sub", mode="0777", owner=""),
+    "read": file_commands.read_command,
+    "write": lambda path: file_commands.write_command(path, b"new", mode="0666"),
+    "attributes": lambda path: file_commands.attributes_command(path, mode="0666", owner=""),
+    "remove": lambda path: file_commands.remove_command(path, FileState(path, "regular file", "600", "", "", 0, None)),
+    "directory": lambda path: file_commands.directory_command(f"{path}.d/sub", mode="0777", owner=""),
 }
 # Only root can give a file away. So this `stat` says that each path with "tenant" in its name belongs to the user 4242.
 STAT = """for last; do :; done
@@ -40,7 +41,7 @@ class Place:
         path.chmod(0o755)
 
     def run(self, command):
-        argv = [str(self.top / "store") if word == files.HOST_FOLDER else word for word in command.argv]
+        argv = [str(self.top / "store") if word == file_commands.HOST_FOLDER else word for word in command.argv]
         environment = {"PATH": f"{self.top}/bin:{os.environ['PATH']}", "HOME": str(self.top)}
         return subprocess.run(argv, input=reveal(command.stdin), env=environment, capture_output=True, check=False)
 
@@ -109,9 +110,9 @@ def test_any_link_can_be_removed(place):
     """Its state is read without its target."""
     link = place.home / "tenant.link"
     link.symlink_to(place.kept / "file")
-    now = files.parse_state(place.run(files.read_command(str(link), any_link=True)).stdout)
-    assert (now.kind, now.content) == (files.LINK, None)
-    assert place.run(files.remove_command(str(link), now)).returncode == 0
+    now = file_commands.parse_state(place.run(file_commands.read_command(str(link), any_link=True)).stdout)
+    assert (now.kind, now.content) == (LINK, None)
+    assert place.run(file_commands.remove_command(str(link), now)).returncode == 0
     assert (link.is_symlink(), (place.kept / "file").exists()) == (False, True)
 
 
@@ -136,10 +137,10 @@ def test_a_temporary_file_that_becomes_a_link_is_refused(place):
 def test_a_new_folder_that_becomes_a_link_is_refused(place):
     """Otherwise its target would get the mode and the owner."""
     place.replace("mkdir", f'ln -s {place.kept} "$2"')
-    place.assert_refused(place.run(files.directory_command(f"{place.home}/tenant.d", mode="0777", owner="")))
+    place.assert_refused(place.run(file_commands.directory_command(f"{place.home}/tenant.d", mode="0777", owner="")))
     assert place.kept.stat().st_mode & 0o777 == 0o755
 
 
 def test_files_of_the_own_process_can_be_read(place):
     """/proc/mounts leads to /proc/self, which is another folder for each process."""
-    assert b" /proc proc " in files.parse_state(place.run(files.read_command("/proc/mounts")).stdout).content
+    assert b" /proc proc " in file_commands.parse_state(place.run(file_commands.read_command("/proc/mounts")).stdout).content

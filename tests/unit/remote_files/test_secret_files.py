@@ -8,7 +8,7 @@ import pytest
 
 from nornir_stack import Node, Secret
 from nornir_stack.redaction import remember_secret
-from nornir_stack.remote_files import files
+from nornir_stack.remote_files.shell import file_commands
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
 
@@ -43,7 +43,7 @@ def write(site: Site, writer: Callable[..., bool], **options: str) -> str:
         writer(node, **options)
         return node.result()
 
-    return reasons(site.run(task)) or site["web1"].commands(files._WRITE)[-1].argv[5]
+    return reasons(site.run(task)) or site["web1"].commands(file_commands._WRITE)[-1].argv[5]
 
 
 @pytest.mark.parametrize("writer", WRITERS)

@@ -9,7 +9,7 @@ import pytest
 
 from nornir_stack import Node, bind
 from nornir_stack.inventory import learned_keys_file
-from nornir_stack.rollback.login import _TIMER
+from nornir_stack.node.login_checks import _TIMER
 from nornir_stack.tasks.system.authorized_keys import authorized_keys
 from nornir_stack.tasks.system.hostnames import hostname, hosts_file
 from nornir_stack.tasks.system.known_hosts import add_known_host, generate_host_key
