@@ -30,18 +30,9 @@ PLAIN_BUCKET = "bucket (unencrypted)"
 BUCKETS = frozenset({BUCKET, PLAIN_BUCKET})
 FULL: Literal["full"] = "full"
 INCREMENTAL: Literal["incremental"] = "incremental"
-_FORMAT = StoredFormat("the manifest", version=3)  # 1 was not compressed, and 2 had no checksum of itself
-# Older manifests do not have these.
-_LATER_FIELDS = {
-    "unpacked_size": 0,
-    "packed_size": 0,
-    "password_id": "",
-    "members": (),
-    "origin": "",
-    "precedes_restore": False,
-    "is_streamed": False,
-    "events": None,
-}
+_FORMAT = StoredFormat("the manifest", version=3)
+_FIRST_FORMAT = 2  # of release 0.1.0. It has no checksum of itself
+_LATER_FIELDS = {"is_streamed": False, "events": None}
 _ALIVE_SECONDS = 60  # a member reports every ten seconds
 PRINT_BACKUPS = read_script("print_backups.sh")
 READ_STORE = PRINT_BACKUPS + read_script("read_store.sh")
@@ -59,8 +50,8 @@ class Backup:
             SST may replace all data at the start of a server.
         logs: Binary logs in the backup, oldest first. They begin at the last backup of the same member.
         checksum: SHA-256 of the list of all files' checksums.
-        unpacked_size: Size of the data after unpacking, or 0 if the backup is not compressed.
-        packed_size: The part of `size` that is the compressed data, or 0 if it is unknown.
+        unpacked_size: Size of the data after unpacking.
+        packed_size: The part of `size` that is the compressed data.
         password_id: Identifies the password that encrypts the backup, or ''.
         members: The addresses of the declared members. They tell clusters with the same name apart.
         origin: Equal in all backups of a cluster, even after a restore. See origin.py.
@@ -234,7 +225,7 @@ def parse_manifest(text: str, label: str) -> Backup:
         data = dict(json.loads(text))
         _FORMAT.check_version(data["format"], where=name)
         checksum = data.pop("manifest_checksum", None)
-        is_intact = checksum == _hash_manifest(data) or (checksum is None and data["format"] < _FORMAT.version)
+        is_intact = checksum == _hash_manifest(data) or (checksum is None and data["format"] == _FIRST_FORMAT)
         data = {**_LATER_FIELDS, **data}
         values: dict[str, Any] = {}
         for attribute in fields(Backup):

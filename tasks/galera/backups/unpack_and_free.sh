@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Unpack the archive $1 into the folder $2, and delete it. Each piece is freed when it has been read, so the disk needs no room
-# for both. A file system that cannot free a part of a file keeps the archive until the end. Old backups have no archive.
+# for both. A file system that cannot free a part of a file keeps the archive until the end. A backup without data has no archive.
 unpack_and_free() {
     [ -f "$1" ] || return 0
     print_and_free "$1" | tar -x -I 'zstd -q' -f - -C "$2" && rm -- "$1"

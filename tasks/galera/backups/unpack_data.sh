@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Unpack the compressed files of a backup, if there are any. $1: folder of the backup, $2: folder for its data.
-# The files that the backup tool wrote about the backup are never compressed. Old backups have no compressed files.
+# The files that the backup tool wrote about the backup are never compressed.
 unpack_data() {
     if [ -f "$1/data.tar.zst.bin" ]; then
         use_crypt "$1"

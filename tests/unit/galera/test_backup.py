@@ -332,8 +332,10 @@ def test_a_backup_on_its_member_needs_no_receiver() -> None:
 
 def test_manifest_round_trip() -> None:
     """A manifest is read as it was written. One that cannot be read is named, and its increments do not expire."""
-    old = {key: value for key, value in json.loads(FULL.as_json()).items() if key not in {"unpacked_size", "manifest_checksum"}}
-    assert parse_manifest(json.dumps({**old, "format": 1}), FULL.label) == FULL, "a backup from before the compression"
+    old = {key: value for key, value in json.loads(FULL.as_json()).items() if key not in {"events", "manifest_checksum"}}
+    assert parse_manifest(json.dumps({**old, "format": 2}), FULL.label) == FULL, "a backup of release 0.1.0"
+    with pytest.raises(ValueError, match="is damaged"):
+        parse_manifest(json.dumps({**old, "format": 1}), FULL.label)
     found = parse_store(f"free 10 4096\n{listing(FULL)}unfinished .unfinished-x\n")
     assert found == BackupStore((FULL,), (".unfinished-x",), free_bytes=40960, now=NOW)
     changed = parse_store(listing(FULL, ONE, SECOND).replace('"seqno": 9', '"seqno": 8', 1))
