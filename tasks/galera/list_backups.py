@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, Result, Run, Survey, UsageError, bind, chain, hosts, parses_arguments
+from nornir_stack import Chain, Node, Result, Run, Survey, bind, chain, hosts, parses_arguments
 from nornir_stack.tasks.galera.backups.binlog_stream import read_stream
 from nornir_stack.tasks.galera.backups.bucket import get_bucket, list_bucket, provide_rclone
 from nornir_stack.tasks.galera.backups.catalog import (
@@ -27,8 +27,8 @@ from nornir_stack.tasks.galera.backups.windows import describe_windows, find_win
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.storage.backups.expiry import parse_age
 from nornir_stack.text import format_duration, format_size, format_utc, join_words
-from nornir_stack.values import parse_duration
 
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs
 
@@ -123,14 +123,6 @@ def damage_problems(stores: Survey[BackupStore]) -> list[str]:
     if problems:
         problems.append("Run galera.backup. Delete the folder of a damaged backup when you no longer need its time.")
     return problems
-
-
-def parse_age(text: str) -> int:
-    """Parse an age such as `90m`, `26h` or `2d` into seconds."""
-    try:
-        return int(parse_duration(text))
-    except ValueError as error:
-        raise UsageError(str(error)) from None
 
 
 def local_backups(task: Task) -> Result[BackupStore]:

@@ -33,6 +33,7 @@ from nornir_stack.tasks.galera.setup.harmful_options import SHARED_OPTIONS
 from nornir_stack.tasks.galera.setup.privileges import exact_grant, raw_targets
 from nornir_stack.tasks.galera.setup.provider_options import provider_problems
 from nornir_stack.tasks.galera.setup.refused_options import normalize_name, option_problems, option_warnings
+from nornir_stack.tasks.storage.backups.bucket import BackupBucket
 from nornir_stack.tasks.system.settings import Suite, Url
 from nornir_stack.tasks.system.support import mariadb_notes
 
@@ -133,17 +134,6 @@ class User:
             for target in raw_targets([exact_grant(grant)]):
                 if target.endswith(".*") and len(target.removesuffix(".*")) > _LONGEST_NAME:
                     raise ValueError(f"the database of {grant!r} is too long: {_LONGEST_NAME} characters, and '_' counts twice")
-
-
-@dataclass(frozen=True, kw_only=True)
-class BackupBucket:
-    """A bucket of S3-compatible storage, to which `galera.backup` copies each backup."""
-
-    url: Annotated[str, matching(r"https?://[^\s/]+", "the URL of the server, such as https://s3.example.org")]
-    name: Annotated[str, matching(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]", "the name of a bucket")]
-    access_key: Text
-    secret_key: Secret
-    region: Text = "us-east-1"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -112,3 +112,8 @@ dangerous:
     danger: Empties logs, and deletes old ones.
     tests:
       - tests/unit/maintenance/test_limit_logs.py
+  tasks/storage/backups/expiry.py:
+    danger: Decides which archives and which backups of Galera expire.
+    tests:
+      - tests/unit/maintenance/test_backup.py
+      - tests/unit/galera/test_backup.py

@@ -22,7 +22,8 @@ from nornir_stack.tasks.galera.backups.catalog import (
 )
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.settings import BackupBucket, Galera
+from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.storage.backups.bucket import BackupBucket
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS

@@ -12,11 +12,11 @@ from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_co
 from nornir_stack.tasks.galera.planning.health import agreement_problems, describe_state
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
+from nornir_stack.tasks.storage.backups.expiry import LABEL_TIME, Retention
 from nornir_stack.text import format_size, join_words
 
 SPARE = 1.1  # reserve for writes during the copy
 _PACKING = 1.5  # the data, and the compressed copy of its largest table
-DAY = 86400
 
 
 @dataclass(frozen=True)
@@ -185,7 +185,7 @@ def _no_member_reason(survey: Survey[BackupInputs]) -> str:
 
 def timestamp(now: int) -> str:
     """Format seconds since 1970 as the beginning of a label. Labels sort by time."""
-    return time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(now))
+    return time.strftime(LABEL_TIME, time.gmtime(now))
 
 
 def _all_backups(survey: Survey[BackupInputs]) -> list[tuple[str, Backup]]:
@@ -259,22 +259,16 @@ def expired_backups(
             backups = survey[host].backups
             groups.append((host, [other for other in backups if (chain := restore_chain(other, backups)) and chain[0] == one]))
     groups.sort(key=lambda item: item[1][0].label, reverse=True)
-    expired = [
-        (host, group)
-        for position, (host, group) in enumerate(groups)
-        if position > 0
-        and not (keep_full and position < keep_full)
-        and not (keep_days and _is_recent(survey[host], group, keep_days))
-    ]
     newest = max((one.label for _, group in groups for one in group), default="")
-    complete = [(host, one) for host, group in expired if newest not in {one.label for one in group} for one in reversed(group)]
+    complete = []
+    for position, (host, group) in enumerate(groups):
+        age = survey[host].now - max(backup.finished for backup in group)
+        has_newest = any(backup.label == newest for backup in group)
+        if not has_newest and not Retention(keep_full, keep_days).keeps(newer=position, age=age):
+            complete += [(host, backup) for backup in reversed(group)]
     orphans = []
     for host, one in rows:
         # The base may be there, with a manifest that this release cannot read.
         if restore_chain(one, survey[host].backups) is None and not survey[host].damaged:
             orphans.append((host, one))
     return [*orphans, *complete]
-
-
-def _is_recent(store: BackupStore, group: Sequence[Backup], days: int) -> bool:
-    return any(store.now - one.finished < days * DAY for one in group)

@@ -16,12 +16,12 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, read_script, settings_of, sh
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
+from nornir_stack.tasks.storage.backups.expiry import LABEL_TIME, Retention
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 
 DIGITS = 12
 CONFIRM_SECONDS = 12 * 3600  # confirm an archive only once a night
 _NAME = re.compile(r"(?P<node>.+)-(?P<time>\d{8}T\d{6}Z)-(?P<digest>[0-9a-f]{12})\.tar\.gz", re.ASCII)
-_TIME = "%Y%m%dT%H%M%SZ"
 ARCHIVE_FORMAT = StoredFormat("the archive")
 CONTENT = f"format={shlex.quote(ARCHIVE_FORMAT.format_text(''))}\n" + ASK_LIBVIRT + read_script("content.sh")
 _INSPECT = read_script("inspect.sh")
@@ -165,8 +165,8 @@ def archive_name(host: str, status: ArchiveStatus, stored: Iterable[StoredArchiv
     time = status.time
     latest = max((archive.time for archive in stored if archive.host == host), default="")
     if latest >= time:
-        after = datetime.strptime(latest, _TIME).replace(tzinfo=UTC) + timedelta(seconds=1)
-        time = after.strftime(_TIME)
+        after = datetime.strptime(latest, LABEL_TIME).replace(tzinfo=UTC) + timedelta(seconds=1)
+        time = after.strftime(LABEL_TIME)
     return f"{host}-{time}-{status.digest}.tar.gz"
 
 
@@ -177,8 +177,9 @@ def newest_archive(archives: Iterable[StoredArchive], host: str) -> StoredArchiv
 
 def expired_archives(archives: Sequence[StoredArchive], keep: Mapping[str, int], new: Iterable[str] = ()) -> list[str]:
     """List the archives that are too many, oldest first. Hosts in `new` get another archive in this run."""
-    found = []
-    for node, most in keep.items():
-        mine = [one.path for one in archives if one.host == node]
-        found += mine[: max(0, len(mine) - most + (node in new))]
-    return found
+    expired = []
+    for host, count in keep.items():
+        paths = [archive.path for archive in archives if archive.host == host]
+        last = len(paths) if host in new else len(paths) - 1
+        expired += [path for position, path in enumerate(paths) if not Retention(count).keeps(newer=last - position)]
+    return expired

@@ -25,12 +25,12 @@ from nornir_stack import (
     read_script,
     sh,
 )
-from nornir_stack.tasks.galera.settings import BackupBucket
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, get_topology
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, StoreContents, parse_backups, parse_manifest
 from nornir_stack.tasks.site.settings import BackupSettings
+from nornir_stack.tasks.storage.backups.bucket import BackupBucket
 from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
 from nornir_stack.tasks.vm.settings import VMS

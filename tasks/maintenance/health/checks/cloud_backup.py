@@ -1,45 +1,19 @@
 """The last run of `site.backup`. Only on the controller of a cloud that has its data in Ceph."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
-from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.tasks.maintenance.health.trends import DAY
 from nornir_stack.tasks.openstack.secret_record import RECORD
+from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, LastBackup, parse_record
 from nornir_stack.text import format_days
 
-LAST_BACKUP = "/var/lib/nornir-stack/last-site-backup"
-_FORMAT = StoredFormat("the record of the last backup")
-ELSEWHERE, ON_THE_MACHINE = "elsewhere", "on-the-machine"
 _MAX_DAYS = 2  # one night without a backup has its own alert, from the job
 _SCRIPT = f"""\
 [ -e {RECORD} ] && [ -e /etc/ceph/ceph.client.glance.keyring ] || exit
 stat -c %Y {LAST_BACKUP} 2>/dev/null && cat {LAST_BACKUP} || echo 0
 """
-
-
-@dataclass(frozen=True)
-class LastBackup:
-    """The last complete backup of the cloud. `time` is in seconds since 1970, or 0 if there is none."""
-
-    time: int = 0
-    is_elsewhere: bool = False
-    store: str = ""
-    label: str = ""
-
-
-def format_record(backup: LastBackup) -> str:
-    """Return the content of the record. The time is that of its file."""
-    place = ELSEWHERE if backup.is_elsewhere else ON_THE_MACHINE
-    return _FORMAT.format_text(f"{place} {backup.store}\n{backup.label}\n")
-
-
-def parse_record(text: str) -> LastBackup:
-    """Parse the content of the record. Release 0.1.0 wrote no label."""
-    first, _, label = _FORMAT.parse_text(text, where=LAST_BACKUP).strip().partition("\n")
-    place, _, store = first.partition(" ")
-    return LastBackup(is_elsewhere=place == ELSEWHERE, store=store, label=label)
 
 
 def parse_last_backup(text: str) -> LastBackup | None:
