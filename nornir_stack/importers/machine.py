@@ -16,8 +16,8 @@ from nornir_stack.node import Node
 from nornir_stack.selection import all_hosts
 from nornir_stack.tasks.networking.state.observe import read_network
 from nornir_stack.tasks.networking.uplink_settings import can_join_bridge, dhcp_addresses, list_wireless_nics
-from nornir_stack.tasks.site.machines.network import find_firewall
 from nornir_stack.tasks.vm.hypervisor.kvm import read_kvm
+from nornir_stack.tasks.vm.hypervisor.network_check import find_firewall
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -10,10 +10,8 @@ from nornir_stack import (
     LibvirtClient,
     OpenStackClient,
     Run,
-    Survey,
     bind,
     chain,
-    hosts,
     settings_of,
 )
 from nornir_stack.tasks.ceph.deploy import check_hosts as check_ceph_hosts
@@ -22,8 +20,6 @@ from nornir_stack.tasks.ceph.parts.osd_plan import list_disks_to_wipe
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
-from nornir_stack.tasks.networking.links import configure_links
-from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
@@ -41,20 +37,15 @@ from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_sy
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.deployment.access import describe_access, read_access
 from nornir_stack.tasks.site.deployment.lost_controller import refuse_lost_controllers
-from nornir_stack.tasks.site.machines.common_networks import common_network_problems, missing_neighbours
 from nornir_stack.tasks.site.machines.growth import growth_blockers
 from nornir_stack.tasks.site.machines.public_address import public_address_problems, reaches_public_address, select_neighbours
-from nornir_stack.tasks.site.machines.requirements import check_kvm_again, check_machines
+from nornir_stack.tasks.site.machines.requirements import check_machines
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.master_secret import require_strong
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
-from nornir_stack.tasks.vm.deploy_uplinks import deploy_uplinks, has_public_network, load_uplink_rules, release_bridges
-from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
+from nornir_stack.tasks.vm.hypervisor.cloud_machines import PORT_SECONDS, deploy_machines
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings
 
 SITE_HOSTS = ((HYPERVISORS | OPENSTACK_HOSTS | CLOUD_CEPH) - VMS) | CLOUD  # the VMs may not exist yet
-_PORT_SECONDS = 60.0  # a switch with STP blocks a new port for up to 50 s (IEEE 802.1D)
 
 
 @chain("site.deploy_cloud", hosts=SITE_HOSTS, needs=[DeviceClient, LibvirtClient, OpenStackClient])
@@ -115,34 +106,6 @@ def check_site(run: Run, confirm: str) -> list[str]:
     return untried_kvm
 
 
-def deploy_machines(run: Run, untried_kvm: list[str]) -> None:
-    """Deploy the VMs and the uplinks. `untried_kvm` is the result of `check_site`."""
-    hypervisors = [run.inventory.hosts[name] for name in HYPERVISORS.resolve(run.inventory)]
-    has_uplinks = any(settings_of(host, UplinkSettings).networks for host in hypervisors)
-    check_kvm_again(run, untried_kvm)
-    connect_machines(run)
-    if hypervisors:
-        run.include(deploy_vms())
-        run.refuse(missing_vm_blockers(run.read(list_domains, HYPERVISORS, name="VMs", allow_missing=True)))
-    if exposed := [host.name for host in hypervisors if has_public_network(host)]:
-        run.stage("nftables", [bind(packages, present=("nftables",), no_start=True)], hosts(*exposed))
-        if has_uplinks:
-            run.include(deploy_uplinks())
-        else:
-            run.stage("isolation", [load_uplink_rules], hosts(*exposed), serial=1)
-
-
-def connect_machines(run: Run) -> None:
-    """Create the bridges of machines with a bridged uplink, and test that these reach each other. A VM needs its bridges to start."""
-    hypervisors = [run.inventory.hosts[name] for name in HYPERVISORS.resolve(run.inventory)]
-    bridged = [host.name for host in hypervisors if settings_of(host, UplinkSettings).is_bridged]
-    if bridged:
-        run.stage("bridges", [release_bridges, configure_links], hosts(*bridged), serial=1)
-    if len(bridged) > 1:
-        reach_each_other = Check(missing_neighbours, common_network_problems, hosts(*bridged), timeout=_PORT_SECONDS)
-        run.stage("common networks", [], hosts(*bridged), before=reach_each_other)
-
-
 def deploy_storage(run: Run, confirm: str) -> None:
     """Deploy the names of the hosts, and Ceph."""
     # An existing cloud of another shape is refused before its controller gets a database cluster.
@@ -167,7 +130,7 @@ def deploy_services(run: Run) -> None:
         run.include(deploy_projects())
     neighbours = select_neighbours(run.inventory)
     if neighbours.resolve(run.inventory):
-        answers = Check(reaches_public_address, public_address_problems, neighbours, timeout=_PORT_SECONDS)
+        answers = Check(reaches_public_address, public_address_problems, neighbours, timeout=PORT_SECONDS)
         run.stage("public address", [], neighbours, after=answers)
 
 
@@ -193,14 +156,3 @@ def image_file_blockers(nova: NovaSettings) -> list[str]:
     if not missing:
         return []
     return [f"This machine does not have {', '.join(missing)}. Download it, or correct nova: images."]
-
-
-def missing_vm_blockers(hypervisors: Survey[HostDomains]) -> list[str]:
-    """Name the VMs that do not exist, and the hypervisors that do not answer."""
-    missing = []
-    for hypervisor in hypervisors.values():
-        missing += [vm for vm in hypervisor.declared if vm not in hypervisor.domains]
-    missing += hypervisors.unreachable
-    if not missing:
-        return []
-    return [f"{', '.join(missing)}: not ready for the services of the cloud. Run vm.deploy first."]

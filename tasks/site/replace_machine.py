@@ -17,7 +17,8 @@ from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, join_name
 from nornir_stack.tasks.openstack.nova.nodes import add_node
 from nornir_stack.tasks.openstack.systems import read_system
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
-from nornir_stack.tasks.site.deploy_cloud import SITE_HOSTS, check_site, deploy_machines, deploy_services, deploy_storage
+from nornir_stack.tasks.site.deploy_cloud import SITE_HOSTS, check_site, deploy_services, deploy_storage
+from nornir_stack.tasks.vm.hypervisor.cloud_machines import deploy_machines
 
 
 @chain("site.replace_machine", hosts=SITE_HOSTS, needs=[DeviceClient, LibvirtClient, OpenStackClient])

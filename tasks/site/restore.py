@@ -45,9 +45,10 @@ from nornir_stack.tasks.site.backups.restore_plan import (
 )
 from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, read_from, require_whole_cloud
 from nornir_stack.tasks.site.backups.store_access import open_store
-from nornir_stack.tasks.site.deploy_cloud import check_site, deploy_machines, deploy_services, deploy_storage
+from nornir_stack.tasks.site.deploy_cloud import check_site, deploy_services, deploy_storage
 from nornir_stack.tasks.site.list_backups import read_contents
 from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.vm.hypervisor.cloud_machines import deploy_machines
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS
 
 _CORE = CONTROLLER | CLOUD_DB

@@ -240,11 +240,6 @@ dangerous:
       "archive_policy: no filter: step not in wanted": It only changes the diff in the report.
       "archive_policy: no filter: step not in old": It only changes the diff in the report.
       "archive_policy: no filter: policy.label == label (2)": It only changes the returned value, after the change.
-  tasks/openstack/hardware.py:
-    danger: Refuses machines that cannot carry the cloud.
-    tests:
-      - tests/unit/test_deploy_cloud_guards.py
-      - tests/unit/test_deploy_cloud.py
   tasks/site/machines/requirements.py:
     danger: Refuses machines that do not suit the inventory.
     tests: [tests/unit/test_deploy_cloud_guards.py, tests/unit/test_deploy_cloud_machines.py]
@@ -256,7 +251,6 @@ dangerous:
   tasks/site/deploy_cloud.py:
     danger: Plans the bootstrap of VMs, a database cluster and a cloud.
     tests:
-      - tests/unit/site/test_common_networks.py
       - tests/unit/site/test_growth.py
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py

@@ -20,6 +20,14 @@ dangerous:
   tasks/vm/create.py:
     danger: Replaces seed disks and definitions, deletes new disks, and can start a second VM with the same address.
     tests: [tests/unit/vm/test_create_guards.py]
+  tasks/vm/hypervisor/hardware.py:
+    danger: Refuses machines that cannot carry the cloud.
+    tests:
+      - tests/unit/test_deploy_cloud_guards.py
+      - tests/unit/test_deploy_cloud.py
+  tasks/vm/hypervisor/cloud_machines.py:
+    danger: Changes the links of machines, and plans the creation of VMs.
+    tests: [tests/unit/site/test_common_networks.py, tests/unit/test_deploy_cloud_guards.py, tests/unit/test_deploy_cloud.py]
   tasks/vm/hypervisor/capacity.py:
     danger: Has the refusals without which a hypervisor runs out of memory and kills VMs.
     tests: [tests/unit/vm/test_capacity.py]

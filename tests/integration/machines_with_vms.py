@@ -11,7 +11,6 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
-from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from unittest.mock import patch
@@ -25,6 +24,7 @@ from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.importers.machine import _read as read_machine
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import vm
+from nornir_stack.tasks.vm.hypervisor import cloud_machines
 from nornir_stack.tasks.vm.settings import HYPERVISORS
 from tests import ROOT
 from tests.integration.cloud_lab import address, enter
@@ -244,7 +244,7 @@ def replacing_vms(cloud: Cloud, *numbers: int) -> Iterator[None]:
             _plug_in(cloud, number)
             enter(cloud.lab, f"host{number}", _WAIT_FOR_SSH, f"192.168.10.1{number}")
 
-    with patch.object(import_module("nornir_stack.tasks.site.deploy_cloud"), "deploy_vms", deploy_and_replace):
+    with patch.object(cloud_machines, "deploy_vms", deploy_and_replace):
         yield
 
 

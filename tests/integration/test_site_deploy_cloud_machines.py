@@ -21,6 +21,7 @@ from nornir_stack.importers import machine
 from nornir_stack.inventory import load
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.vm.deploy_uplinks import uplink_rules
+from nornir_stack.tasks.vm.hypervisor import cloud_machines
 from nornir_stack.tasks.vm.hypervisor.install import libvirt
 from nornir_stack.tasks.vm.networks import networks
 from nornir_stack.tasks.vm.settings import HYPERVISORS
@@ -62,7 +63,7 @@ CUT_CABLE = "nft 'add table arp cut; add chain arp cut c { type filter hook inpu
 
 @chain("networks of the machines", hosts=HYPERVISORS)
 def deploy_networks(run: Run) -> None:
-    cloud.connect_machines(run)
+    cloud_machines.connect_machines(run)
     run.stage("hypervisors", [libvirt, networks, uplink_rules], HYPERVISORS)
 
 
@@ -135,7 +136,7 @@ def test_the_dry_run_of_the_whole_cloud(machines: Machines) -> None:
 
 def test_a_missing_cable_is_named(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first machine already has its bridge then, with the MAC address that its VM remembers."""
-    monkeypatch.setattr(cloud, "_PORT_SECONDS", 3)
+    monkeypatch.setattr(cloud_machines, "PORT_SECONDS", 3)
     enter(machines.lab, "host3", CUT_CABLE)
     enter(
         machines.lab,

@@ -6,11 +6,12 @@ from typing import Any
 import pytest
 
 from nornir_stack.results import Survey
-from nornir_stack.tasks.openstack.hardware import Hardware, hardware_blockers
 from nornir_stack.tasks.openstack.nova.settings import GlanceImage, NovaSettings
-from nornir_stack.tasks.site.deploy_cloud import image_file_blockers, missing_vm_blockers
+from nornir_stack.tasks.site.deploy_cloud import image_file_blockers
 from nornir_stack.tasks.site.machines.requirements import hostname_blockers
 from nornir_stack.tasks.vm.hypervisor.capacity import Reservation
+from nornir_stack.tasks.vm.hypervisor.cloud_machines import missing_vm_blockers
+from nornir_stack.tasks.vm.hypervisor.hardware import Hardware, hardware_blockers
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.migration.location import HostDomains
 

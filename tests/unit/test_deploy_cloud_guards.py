@@ -13,6 +13,7 @@ from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.services.glance import GLANCE_CONF
 from nornir_stack.tasks.site.deploy_cloud import deploy_cloud
 from nornir_stack.tasks.site.machines.public_address import reaches_public_address
+from nornir_stack.tasks.vm.hypervisor import cloud_machines
 from nornir_stack.tasks.vm.hypervisor.install import libvirt
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 
     from tests.unit.scripted import Script, ScriptedHost, Site
 
-CHAINS = """deploy_vms deploy_uplinks deploy_galera deploy_loadbalancer deploy_openstack deploy_s3 deploy_networks
+CHAINS = """deploy_galera deploy_loadbalancer deploy_openstack deploy_s3 deploy_networks
 deploy_projects deploy_instances"""
 NEUTRON = {"provider_networks": {"public": PUBLIC}, "projects": {"shop": {"cidr": "10.1.0.0/24"}}}
 WEB = {"project": "shop", "image": "debian", "flavor": "small"}
@@ -54,6 +55,8 @@ def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str,
     set_hardware(site["ctl"])
     for name in CHAINS.split():
         monkeypatch.setattr(parts, name, partial(part, name))
+    for name in ("deploy_vms", "deploy_uplinks"):
+        monkeypatch.setattr(cloud_machines, name, partial(part, name))
     for name in ("hosts_file", "download_image"):
         stand_in(monkeypatch, getattr(parts, name), note_task(name))
     return site
@@ -205,7 +208,7 @@ def test_uplinks_follow_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatc
     site["ctl"].answer("list the wireless NICs", "")
     site["ctl"].answer("ask who has addresses", "")
     site["ctl"].answer("find the firewall", "ufw")
-    monkeypatch.setattr(parts, "configure_links", note_task("configure_links"))
+    monkeypatch.setattr(cloud_machines, "configure_links", note_task("configure_links"))
     site["ctl"].answer("read the state of packages", "ii \tnftables\t1\n")
     report = site.run(deploy_cloud())
     assert (report.ok, "ctl has a firewall of ufw" in report.to_json()) == (True, True)
@@ -276,7 +279,7 @@ def test_a_lost_controller_gets_no_empty_cloud(scripted: Script, monkeypatch: py
 
 @chain("machines", hosts=hosts("ctl", "st1", "cloud1"))
 def deploy_machines(run: Run) -> None:
-    parts.deploy_machines(run, [])
+    cloud_machines.deploy_machines(run, [])
 
 
 @pytest.fixture
@@ -284,9 +287,9 @@ def two_machines(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
     """Return two hypervisors with a public network."""
     site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl", "st1"]})
     stand_in(monkeypatch, list_domains, lambda task: Node(task).result(HostDomains({}, ())))
-    monkeypatch.setattr(parts, "has_public_network", lambda _: True)
+    monkeypatch.setattr(cloud_machines, "has_public_network", lambda _: True)
     for name in ("packages", "load_uplink_rules", "configure_links"):
-        monkeypatch.setattr(parts, name, note_task(name))
+        monkeypatch.setattr(cloud_machines, name, note_task(name))
     return site
 
 
@@ -309,7 +312,7 @@ def test_a_network_change_that_fails_reaches_no_second_machine(
         begun.append(task.host.name)
         raise RefusedError("the change was rolled back")
 
-    monkeypatch.setattr(parts, task, fail)
+    monkeypatch.setattr(cloud_machines, task, fail)
     if task == "configure_links":
         uplinks = {"networks": {"public": {"mode": "bridged", "interface": "eth0", "bridge": "br-ex"}}}
         for name in ("ctl", "st1"):

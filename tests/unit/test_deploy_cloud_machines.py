@@ -11,8 +11,8 @@ import pytest
 from nornir_stack import hosts
 from nornir_stack.inventory import load
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.site.machines.network import MachineNetwork, network_blockers, new_public_addresses
 from nornir_stack.tasks.site.machines.space import _READ, read_space, space_blockers, space_warnings
+from nornir_stack.tasks.vm.hypervisor.network_check import MachineNetwork, network_blockers, new_public_addresses
 from tests.unit.cli.clouds import init_cloud
 
 if TYPE_CHECKING:
@@ -89,7 +89,7 @@ def test_the_addresses_that_must_be_free(nr: Nornir, uplink: dict[str, Any], lin
     host = nr.inventory.hosts["host1"]
     host.data["uplinks"] = {"networks": {"public": {**host.data["uplinks"]["networks"]["public"], **uplink}}}
     state = NetworkState(links={link.name: link for link in links})
-    assert new_public_addresses(nr.inventory, host, state).get("eth0", []) == asked
+    assert new_public_addresses(nr.inventory, host, state, ["203.0.113.10"]).get("eth0", []) == asked
 
 
 def test_an_address_of_a_neighbour_is_refused(nr: Nornir) -> None:

@@ -85,7 +85,6 @@ OPENSTACK = (
         "deploy",
         "clusters",
         "deployment",
-        "hardware",
         "packstack",
         "ceilometer",
         "gnocchi",

@@ -4,19 +4,12 @@ from ipaddress import ip_address
 
 from nornir.core.inventory import Inventory
 
-from nornir_stack import settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.maintenance.redundancy import machine_of
-from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
-from nornir_stack.tasks.openstack.topology import Topology, address_of
-from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings
-
-_FROM_NAT = (
-    "Their public addresses cannot move to a bridged uplink. Begin a new cloud with `init --cloud` on a block of your LAN."
-)
-_FROM_ROUTED = (
-    "Before you add the other machines, your router must take over the gateway of that network. Set 'mode: bridged' under 'uplinks',"
-    " give its networks under 'hypervisor' 'mode: bridge' and no address, and run site.deploy_cloud. The floating IPs pause meanwhile."
+from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.vm.settings import HYPERVISORS
+from nornir_stack.tasks.vm.uplinks.common_networks import (
+    tied_network_blockers,
 )
 
 
@@ -25,14 +18,8 @@ def growth_blockers(inventory: Inventory, topology: Topology) -> list[str]:
     if not topology.is_redundant:
         return []
     blockers = _shared_machine_blockers(inventory, topology)
-    for name in HYPERVISORS.resolve(inventory):
-        for network, uplink in settings_of(inventory.hosts[name], UplinkSettings).networks.items():
-            if uplink.mode != "bridged":
-                problem = f"with the uplink {uplink.mode}, all addresses of the network {network} depend on this machine"
-                blockers.append(f"{name}: {problem}. {_FROM_NAT if uplink.mode == 'nat' else _FROM_ROUTED}")
-    if len({machine_of(inventory, name) for name in topology.controllers}) > 1:
-        for name in topology.controllers:
-            blockers += _local_network_blockers(inventory, name)
+    is_spread = len({machine_of(inventory, name) for name in topology.controllers}) > 1
+    blockers += tied_network_blockers(inventory, topology.controllers if is_spread else {})
     return [*blockers, *_distant_controller_blockers(inventory, topology)]
 
 
@@ -47,32 +34,6 @@ def _shared_machine_blockers(inventory: Inventory, topology: Topology) -> list[s
         if first != name and free:
             remedy = f"Set 'hypervisor: {free.pop(0)}' under its 'vm'."
             blockers.append(f"{name} would stop together with {first}, because both are on {machine}. {remedy}")
-    return blockers
-
-
-def _local_network_blockers(inventory: Inventory, name: str) -> list[str]:
-    """Name the networks of a control VM that end at its machine. The one for SSH may, because its hypervisor is the jump host."""
-    host = inventory.hosts[name]
-    if not VMS.matches(host):
-        return []
-    vm = settings_of(host, VmSettings)
-    machine = inventory.hosts[vm.hypervisor]
-    networks = settings_of(machine, HypervisorSettings).networks
-    blockers = []
-    for network, address in vm.networks.items():
-        if network not in networks or networks[network].mode == "bridge":
-            continue
-        if str(address) != host.hostname or str(address) == address_of(host):
-            blockers.append(
-                f"{name}: its network {network} exists only inside {machine.name}, but the controllers need a common layer 2. Declare"
-                " a bridge with a NIC or a VLAN under 'networking: links', and give the network 'mode: bridge' under"
-                " 'hypervisor: networks'."
-            )
-        elif str(networks[network].address) == machine.hostname:
-            blockers.append(
-                f"{machine.name}: the other machines do not reach its hostname {machine.hostname}. Set its address in the LAN, and"
-                " remove 'connection: local'."
-            )
     return blockers
 
 

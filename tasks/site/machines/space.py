@@ -3,31 +3,16 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, settings_of, sh
 from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT
 from nornir_stack.tasks.ceph.settings import CEPH, SMALLEST_OSD, Ceph
-from nornir_stack.tasks.vm.guest.specs import sizes_of
-from nornir_stack.tasks.vm.networks import vms_of
-from nornir_stack.tasks.vm.settings import HypervisorSettings
+from nornir_stack.tasks.vm.disks.planned_files import PlannedFile, plan_disk_files
 from nornir_stack.text import format_size
 
-# The file of a disk grows as it fills. This much is for a system with the packages of OpenStack, and for its first logs.
-FIRST_SPACE = 10 << 30
 _READ = read_script("read_space.sh")
 _CEPH_FOLDER = "/var/lib/ceph/osd"
-
-
-@dataclass(frozen=True, kw_only=True)
-class PlannedFile:
-    """A file in `folder` that takes `first` bytes during the deployment, and can grow to `size`. Without a `vm`, it is Ceph's."""
-
-    folder: str
-    first: int
-    size: int
-    vm: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,7 +32,7 @@ class FileSystem:
 def read_space(task: Task) -> Result[tuple[FileSystem, ...]]:
     """Show the file systems of a machine that get new disks or the file of Ceph."""
     node = Node(task)
-    disks = _plan_disks(task.host, task.nornir.inventory)
+    disks = plan_disk_files(task.host, task.nornir.inventory)
     ceph_size = (settings_of(task.host, Ceph).file_size or 0) if CEPH.matches(task.host) else 0
     if not disks and not ceph_size:
         return node.result(())
@@ -67,19 +52,6 @@ def read_space(task: Task) -> Result[tuple[FileSystem, ...]]:
         earlier = systems[device].files if device in systems else ()
         systems[device] = FileSystem(free=int(free) * int(block), total=int(total) * int(block), files=(*earlier, file))
     return node.result(tuple(systems.values()))
-
-
-def _plan_disks(hypervisor: Host, inventory: Inventory) -> list[PlannedFile]:
-    """List the disks of the declared VMs that are files."""
-    pools = settings_of(hypervisor, HypervisorSettings).pools
-    files = []
-    for name, vm in vms_of(hypervisor.name, inventory).items():
-        for disk, size in {"root": sizes_of(inventory.hosts[name], vm).disk, **vm.disks}.items():
-            pool = pools.get(vm.disk_pools.get(disk, vm.pool))
-            first = min(size, FIRST_SPACE) if disk == "root" else 0
-            if pool and pool.path:
-                files.append(PlannedFile(folder=pool.folder, first=first, size=size, vm=name))
-    return files
 
 
 def space_blockers(host: str, systems: Sequence[FileSystem]) -> list[str]:

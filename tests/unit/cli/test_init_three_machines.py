@@ -16,11 +16,12 @@ from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from nornir_stack.tasks.openstack.certificates import permitted_names
 from nornir_stack.tasks.openstack.swift.rings import get_layout, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.site.machines.common_networks import expected_neighbours
 from nornir_stack.tasks.site.machines.growth import growth_blockers
-from nornir_stack.tasks.site.machines.network import MachineNetwork, network_blockers, virtual_ip_blockers
+from nornir_stack.tasks.site.machines.public_address import virtual_ip_blockers
 from nornir_stack.tasks.vm.deploy_uplinks import plan_isolation
+from nornir_stack.tasks.vm.hypervisor.network_check import MachineNetwork, network_blockers
 from nornir_stack.tasks.vm.settings import VmSettings
+from nornir_stack.tasks.vm.uplinks.common_networks import expected_neighbours
 from tests.unit.cli.test_init_cloud import on_network
 
 if TYPE_CHECKING:

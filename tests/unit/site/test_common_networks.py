@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from importlib import import_module
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,6 +9,7 @@ import pytest
 import nornir_stack
 from nornir_stack import chain
 from nornir_stack.cli.init.cloud_files import create_secrets, render
+from nornir_stack.tasks.vm.hypervisor import cloud_machines
 from nornir_stack.tasks.vm.settings import HYPERVISORS
 from tests.unit.cli.test_init_cloud import THREE_MACHINES
 from tests.unit.maintenance.models import note_task
@@ -21,12 +21,10 @@ if TYPE_CHECKING:
     from nornir_stack import Run
     from tests.unit.scripted import Script
 
-cloud = import_module("nornir_stack.tasks.site.deploy_cloud")
-
 
 @chain("connect", hosts=HYPERVISORS)
 def connect(run: Run) -> None:
-    cloud.connect_machines(run)
+    cloud_machines.connect_machines(run)
 
 
 @pytest.mark.parametrize(("silent", "reason"), [("", ""), ("172.16.99.3", "host1 does not reach host3 through br-data")])
@@ -37,7 +35,7 @@ def test_each_machine_must_answer_the_others(
     files = render(THREE_MACHINES, folder=str(tmp_path), secrets=str(secrets), image="/i", public_key=create_secrets(secrets))
     for name, text in files.items():
         (tmp_path / name).write_text(text)
-    monkeypatch.setattr(cloud, "configure_links", note_task("links"))
+    monkeypatch.setattr(cloud_machines, "configure_links", note_task("links"))
     site = scripted(nornir_stack.open(tmp_path))
     for name in ("host1", "host2", "host3"):
         site[name].answer("read the network", "")

@@ -2,13 +2,12 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from ipaddress import ip_address
 from itertools import islice
 
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, Run, bind, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.link_settings import AnyAddress, Link
 from nornir_stack.tasks.networking.settings import NetworkSettings
@@ -20,8 +19,7 @@ from nornir_stack.tasks.networking.uplink_settings import (
     list_wireless_nics,
     with_uplink_bridges,
 )
-from nornir_stack.tasks.openstack.topology import CONTROLLER, get_topology, get_virtual_ips
-from nornir_stack.tasks.vm.settings import HYPERVISORS, HypervisorSettings, VirtualNetwork
+from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VirtualNetwork
 from nornir_stack.text import shorten_list
 
 _BRIDGE_KINDS = ("bridge", "openvswitch", "tun")  # the last is a bridge of Open vSwitch in userspace
@@ -46,14 +44,28 @@ class MachineNetwork:
     firewall: str = ""
 
 
-def read_machine_network(task: Task) -> Result[MachineNetwork]:
+def check_networks(run: Run, virtual_ips: Sequence[str]) -> list[str]:
+    """Name what does not fit in the networks of the machines. `virtual_ips` are public addresses that must be free too."""
+    networks = run.read(bind(read_machine_network, virtual_ips=virtual_ips), HYPERVISORS - VMS, name="networks")
+    run.refuse(networks.unreachable_problems())
+    blockers = []
+    for name, network in networks.items():
+        blockers += network_blockers(run.inventory.hosts[name], network)
+        if network.firewall:
+            run.explain(
+                [f"{name} has a firewall of {network.firewall}. Its rules stay, and the cloud's ports are opened in it."]
+            )
+    return blockers
+
+
+def read_machine_network(task: Task, *, virtual_ips: Sequence[str]) -> Result[MachineNetwork]:
     """Show the network of a hypervisor, if the inventory adds something to it."""
     node = Node(task)
     if not settings_of(task.host, HypervisorSettings).networks and not settings_of(task.host, UplinkSettings).networks:
         return node.result(MachineNetwork(NetworkState()))
     state = read_network(node)
     taken = []
-    for interface, addresses in new_public_addresses(task.nornir.inventory, task.host, state).items():
+    for interface, addresses in new_public_addresses(task.nornir.inventory, task.host, state, virtual_ips).items():
         taken += find_neighbours(node, interface, addresses)
     return node.result(MachineNetwork(state, list_wireless_nics(node), tuple(taken), find_firewall(node)))
 
@@ -68,18 +80,20 @@ def find_firewall(node: Node) -> str:
     return node.read(sh(_FIND_FIREWALL, label="find the firewall")).text
 
 
-def new_public_addresses(inventory: Inventory, host: Host, state: NetworkState) -> dict[str, list[str]]:
+def new_public_addresses(
+    inventory: Inventory, host: Host, state: NetworkState, virtual_ips: Sequence[str]
+) -> dict[str, list[str]]:
     """List the addresses that a new cloud would take at each NIC. A cloud that may run already would answer for them itself."""
     if len(HYPERVISORS.resolve(inventory)) > 1:
         return {}
     addresses: dict[str, list[str]] = {}
     for name, uplink in settings_of(host, UplinkSettings).networks.items():
         if uplink.interface in state.links and uplink.bridge not in state.links:
-            addresses.setdefault(uplink.interface, []).extend(_outside_addresses(inventory, name, uplink))
+            addresses.setdefault(uplink.interface, []).extend(_outside_addresses(inventory, name, uplink, virtual_ips))
     return addresses
 
 
-def _outside_addresses(inventory: Inventory, name: str, uplink: Uplink) -> list[str]:
+def _outside_addresses(inventory: Inventory, name: str, uplink: Uplink, virtual_ips: Sequence[str]) -> list[str]:
     if uplink.mode == "nat":
         return list(map(str, uplink.addresses))
     network = networks_of(inventory.defaults).get(name)
@@ -88,38 +102,11 @@ def _outside_addresses(inventory: Inventory, name: str, uplink: Uplink) -> list[
     if uplink.mode != "bridged":
         return list(map(str, islice(network.cidr.hosts(), _MOST_ADDRESSES)))
     # The rest of a bridged network belongs to others.
-    virtual_ips = [get_virtual_ips(inventory.hosts[controller]) for controller in CONTROLLER.resolve(inventory)]
-    addresses = [one.public_address for one in virtual_ips if one]
+    addresses = list(virtual_ips)
     for pool in network.floating:
         count = min(int(pool.last) - int(pool.first) + 1, _MOST_ADDRESSES)
         addresses += [str(pool.first + offset) for offset in range(count)]
     return addresses
-
-
-def virtual_ip_blockers(inventory: Inventory) -> list[str]:
-    """Name a public virtual IP that the address plan lacks. A bridged uplink would drop its packets."""
-    plan = networks_of(inventory.defaults)
-    uplinks: dict[str, Uplink] = {}
-    for machine in HYPERVISORS.resolve(inventory):
-        uplinks |= settings_of(inventory.hosts[machine], UplinkSettings).networks
-    filtered = {
-        name: plan[name]
-        for name, uplink in uplinks.items()
-        if uplink.mode == "bridged" and name in plan and plan[name].floating
-    }
-    if not filtered:
-        return []
-    topology = get_topology(inventory)
-    if topology.virtual_ips is None:
-        return []
-    address = ip_address(topology.virtual_ips.public_address)
-    blockers = []
-    for name, network in filtered.items():
-        is_planned = address in network.static.values() or any(address in pool for pool in network.floating)
-        if address in network.cidr and not is_planned:
-            remedy = f"Add 'static: {{{topology.controller}: {address}}}' to the network {name} in defaults.yaml."
-            blockers.append(f"The bridged uplink would not let the public virtual IP pass. {remedy}")
-    return blockers
 
 
 def network_blockers(host: Host, network: MachineNetwork) -> list[str]:

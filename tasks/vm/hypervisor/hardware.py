@@ -1,11 +1,11 @@
-"""Check that the machines can carry the declared cloud, before anything is installed."""
+"""Check that the machines can carry their VMs and the instances of a cloud, before anything is installed."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Survey, settings_of, sh
-from nornir_stack.tasks.openstack.topology import COMPUTE, controller_settings
+from nornir_stack import Node, RefusedError, Result, Run, Selector, Survey, bind, settings_of, sh
 from nornir_stack.tasks.system.support import KVM
 from nornir_stack.tasks.vm.guest.specs import sizes_of
 from nornir_stack.tasks.vm.hypervisor.capacity import Reservation, check_capacity
@@ -35,11 +35,18 @@ class Hardware:
     vms: tuple[Reservation, ...] = ()
 
 
-def read_hardware(task: Task) -> Result[Hardware]:
-    """Show the processors and the memory of a machine, and whether KVM works."""
+def check_hardware(run: Run, machines: Selector, kvm_hosts: Sequence[str], *, name: str) -> tuple[list[str], list[str]]:
+    """Return the problems of these machines, and those of `kvm_hosts` that cannot try KVM yet."""
+    survey = run.read(bind(read_hardware, kvm_hosts=kvm_hosts), machines, name=name)
+    run.refuse(survey.unreachable_problems())
+    return hardware_blockers(survey), [host for host, machine in survey.items() if machine.kvm == "untried"]
+
+
+def read_hardware(task: Task, *, kvm_hosts: Sequence[str]) -> Result[Hardware]:
+    """Show the processors and the memory of a machine. If it is one of `kvm_hosts`, also show whether KVM works."""
     node, inventory = Node(task), task.nornir.inventory
     cpus, kib = node.read(sh(_READ, label="read processors and memory"), ignore_pending=True).lines
-    needs_kvm = COMPUTE.matches(task.host) and controller_settings(inventory).compute_driver == "kvm"
+    needs_kvm = node.name in kvm_hosts
     sizes = {name: sizes_of(inventory.hosts[name], vm) for name, vm in vms_of(node.name, inventory).items()}
     hardware = Hardware(
         cpus=int(cpus),
