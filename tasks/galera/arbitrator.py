@@ -25,6 +25,7 @@ from nornir_stack.tasks.galera.setup.certificates import (
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import check_restart, service
 
@@ -109,7 +110,7 @@ def deploy_garbd(task: Task, *, authority: Secret | None = None) -> Result[str]:
     packages(task, present=[garbd.package], no_start=True)
     firewall(task, purpose="arbitrator", ports=[_PORT], sources=addresses)
     if authority:
-        user = node.read("systemctl", "show", "-p", "User", "--value", garbd.unit, ignore_pending=True).text or "root"
+        user = observe(node, "systemctl", "show", "-p", "User", "--value", garbd.unit).text or "root"
         write_member_certificate(node, authority, str(node.host.hostname), owner=user, reload=_restart_garbd)
     has_changed = node.write_file(garbd.config, render_garb(with_library_tls(node, galera), addresses))
     if has_changed or is_stale(node, garbd.unit, [garbd.config], ignore_pending=True):

@@ -9,24 +9,25 @@ from shlex import quote
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, ConnectReason, MySqlClient, Node, RefusedError, Result, parses_arguments, settings_of, sh
+from nornir_stack import MySqlClient, Node, RefusedError, Result, parses_arguments, settings_of, sh
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.loadbalancer.haproxy_config import endpoint
 from nornir_stack.tasks.loadbalancer.settings import check_ports, load_balancers
 from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.http_probe import probe_http
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.tasks.system.sysctl import sysctl
 from nornir_stack.tasks.system.templates import render
+from nornir_stack.tasks.system.units import UNIT_FOLDER
 
 SCRIPT = "/usr/local/sbin/galera-health"
 SOCKET = "galera-health.socket"
-UNIT_FOLDER = "/etc/systemd/system"
 DRAIN_FLAG = "/run/galera-health.drained"
 DRAIN_AT_BOOT = "/etc/tmpfiles.d/galera-health-drained.conf"  # systemd reads it before it opens the endpoint's socket
-_ANSWER_SECONDS = 10.0
 _TCP_RETRIES = 6  # 0.2 seconds, doubled six times (tcp(7), tcp_retries2)
 _OK = 200
 _LISTENERS = 'for port; do ss -Hltnp "sport = :$port"; done'
@@ -64,7 +65,7 @@ def health_endpoint(task: Task) -> Result[tuple[int, ...]] | Result[None]:
     listeners = sh(_LISTENERS, *map(str, ports), label="list the programs on the health ports")
     # ss names systemd for our socket and for those of others.
     is_ours = service_status(task, unit=SOCKET).value.running
-    if not is_ours and (others := other_listeners(node.read(listeners, ignore_pending=True).lines, galera.address)):
+    if not is_ours and (others := other_listeners(observe(node, listeners).lines, galera.address)):
         raise RefusedError(
             f"{node.name}: {', '.join(others)}. Stop that program, or set a different check_port for the listeners of the load balancer."
         )
@@ -133,7 +134,8 @@ def check_health(task: Task, *, donors: bool = False) -> Result[HealthAnswer]:
     ports = check_ports(task.host, task.nornir.inventory) or (9200,)
     address = str(settings_of(task.host, Galera).address)
     path = "/donor-ok" if donors else "/"
-    return node.result(node.gate.read(f"ask {address}:{ports[0]}{path}", lambda: _request(node, address, ports[0], path)))
+    answer = node.gate.read(f"ask {address}:{ports[0]}{path}", lambda: probe_http(node, (address, ports[0]), path))
+    return node.result(HealthAnswer(answer.status, answer.reason))
 
 
 @parses_arguments
@@ -175,31 +177,6 @@ def set_tcp_retries(task: Task) -> Result[None]:
         return node.skipped("no load balancers share a virtual IP")
     sysctl(task, values={"net.ipv4.tcp_retries2": _TCP_RETRIES}, label="balancers")
     return node.result()
-
-
-def parse_answer(answer: bytes) -> HealthAnswer:
-    """Parse the status line of an HTTP answer."""
-    _, _, line = answer.decode("utf-8", "replace").partition("\n")[0].partition(" ")
-    status, _, message = line.strip().partition(" ")
-    if not status.isdigit():
-        return HealthAnswer(0, "the connection was closed without an answer")
-    return HealthAnswer(int(status), message.strip())
-
-
-def _request(node: Node, address: str, port: int, path: str) -> HealthAnswer:
-    try:
-        link = node.connection.open_socket((address, port))
-    except ConnectError as error:
-        if not node.connection.alive or error.reason is not ConnectReason.CLOSED:
-            raise
-        return HealthAnswer(0, f"nothing listens on {address}:{port}")
-    with link:
-        link.settimeout(_ANSWER_SECONDS)
-        link.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
-        answer = b""
-        while piece := link.recv(4096):
-            answer += piece
-    return parse_answer(answer)
 
 
 def _render_file(name: str, values: Mapping[str, object]) -> str:

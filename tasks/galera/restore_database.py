@@ -15,6 +15,7 @@ from nornir_stack.tasks.galera.backups.restore_observe import read_restore_input
 from nornir_stack.tasks.galera.backups.restore_plan import least_space
 from nornir_stack.tasks.galera.backups.target import Target, future_problems, parse_target
 from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.system.present_state import read_text
 from nornir_stack.tasks.system.transient_unit import run_transient_unit
 
 _COPY = PRIVATE_SERVER + read_script("backups/copy_tables.sh")
@@ -155,5 +156,5 @@ def copy_tables(
 def read_warnings(task: Task) -> Result[tuple[str, ...]]:
     """Return a sentence for each view or table that the copy does not have on all members."""
     node = Node(task)
-    text = node.read_file(f"{staging_folder(node)}/warnings.txt", ignore_pending=True) or ""
+    text = read_text(node, f"{staging_folder(node)}/warnings.txt")
     return node.result(tuple(text.splitlines()))

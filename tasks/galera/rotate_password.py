@@ -13,6 +13,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, member
 from nornir_stack.tasks.galera.setup.accounts import require_hashes_accepted
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.galera.steps.checks import first_synced
+from nornir_stack.tasks.system.present_state import read_rows
 
 _NATIVE = "mysql_native_password"
 _NEW = "only the new password"
@@ -56,7 +57,7 @@ def set_password(task: Task, *, user: str, drop_old_password: bool) -> Result[di
     for one in found:
         account = f"{one.name}@{one.host}"
         query = "SELECT Priv FROM mysql.global_priv WHERE User = %s AND Host = %s"
-        rows = sql.read(query, one.name, one.host, ignore_pending=True)
+        rows = read_rows(sql, query, one.name, one.host)
         if not rows:
             raise RefusedError(f"{node.name}: the database has no user {account}.", run="galera.deploy")
         new = native_hash(one.password.reveal())

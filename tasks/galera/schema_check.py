@@ -10,6 +10,7 @@ from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status, read_member
 from nornir_stack.tasks.galera.setup.harmful_options import CHECKED_OPTIONS, describe_harm
+from nornir_stack.tasks.system.present_state import read_rows
 from nornir_stack.text import join_words
 
 _SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema')"
@@ -93,7 +94,7 @@ def read_schema(task: Task) -> Result[Schema]:
 def list_local_tables(task: Task) -> Result[tuple[str, ...]]:
     """List the stored tables whose rows Galera does not replicate, such as those of MyISAM."""
     node = Node(task)
-    rows = MySqlClient(node).read(_OTHER_ENGINES, ignore_pending=True)
+    rows = read_rows(MySqlClient(node), _OTHER_ENGINES)
     return node.result(tuple(sorted(f"{row['place']}.{row['name']}" for row in rows)))
 
 

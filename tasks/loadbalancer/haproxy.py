@@ -21,7 +21,9 @@ from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.loadbalancer.virtual_ip import allow_nonlocal_bind, public_address, virtual_address
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import has_file, observe
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.text import parse_pairs
 
@@ -69,7 +71,7 @@ def haproxy(task: Task) -> Result[str]:
     public_address(task)
     states = read_socket(node, mine, "show servers state", ignore_pending=True) or read_saved_states(node)
     save_forced_states(node, keep_valid_states(states, text))
-    written = node.write_file(CONFIG, text, ignore_pending=True)
+    written = write_own_file(node, CONFIG, text)
     if info is None and state.running:
         # HAProxy runs with a foreign configuration that has no socket, or a socket elsewhere.
         node.change("systemctl", "reload", unit, idempotent=True)
@@ -97,8 +99,8 @@ def create_socket_folder(node: Node, mine: LoadBalancer) -> None:
     folder = mine.stats_socket.rpartition("/")[0]
     if not folder.startswith("/run/"):
         return
-    written = node.write_file(TMPFILES, f"d {folder} 0755 root root -\n", ignore_pending=True)
-    if written or node.file_state(folder, ignore_pending=True) is None:
+    written = write_own_file(node, TMPFILES, f"d {folder} 0755 root root -\n")
+    if written or not has_file(node, folder):
         node.change("systemd-tmpfiles", "--create", TMPFILES, idempotent=True)
 
 
@@ -109,7 +111,7 @@ def check_config(node: Node, text: str) -> None:
         RefusedError: HAProxy rejects the configuration. The error has HAProxy's alerts.
     """
     script = "command -v haproxy >/dev/null || exit 127; exec haproxy -c -f /dev/stdin"
-    done = node.read(sh(script, stdin=text), exit_codes=None, ignore_pending=True)
+    done = observe(node, sh(script, stdin=text), exit_codes=None)
     if done.exit_code == _NOT_INSTALLED and node.dry_run:
         return
     if not done.ok:

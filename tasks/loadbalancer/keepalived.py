@@ -13,8 +13,8 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import PEER_PORT, render_tem
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
     ALIVE_SCRIPT,
     CONFIG,
-    DROP_IN,
     HEADER,
+    KEEPALIVED_UNIT,
     LOADED,
     RELEASE_SCRIPT,
     VrrpPair,
@@ -29,8 +29,11 @@ from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer,
 from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT, public_route, remove_address
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.own_files import read_own_file, write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.units import write_drop_in
 
 _PROBE = read_script("keepalived.sh")
 _PROBE_SECONDS = 150.0
@@ -67,15 +70,14 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
     text = render_keepalived(pair, probe.interface, _find_public_interface(node, pair))
     node.check_replaceable(CONFIG, text, header=HEADER)
     unit = get_family(node).unit("keepalived")
-    node.make_directory(DROP_IN.rpartition("/")[0])
     if pair.peers:
         node.run_task(open_to_peers, peers=sorted(pair.peers.values()))
     node.run_task(packages, present=[*get_family(node).packages_of("keepalived"), "socat"], no_start=True)
     _write_scripts(node, mine, pair, probe)
-    before = node.read_file(CONFIG, ignore_pending=True)
+    before = read_own_file(node, CONFIG)
     if before is None and not node.dry_run:  # the package has the folder, but a cleanup may have deleted it
         node.make_directory(CONFIG.rpartition("/")[0])
-    node.write_file(CONFIG, text, mode="0600", ignore_pending=True)
+    write_own_file(node, CONFIG, text, mode="0600")
     outdated = bool(probe.loaded) and probe.loaded != hashlib.sha256(text.encode()).hexdigest()
     must_wait = outdated and not probe.has_address and not same_vrrp_dialect(before, text)
     if must_wait:
@@ -101,7 +103,7 @@ def _find_public_interface(node: Node, pair: VrrpPair) -> str:
         return ""
     if pair.public.interface:
         return pair.public.interface
-    routes = node.read("ip", "-4", "route", "show", "match", str(pair.public.address), "scope", "link", ignore_pending=True)
+    routes = observe(node, "ip", "-4", "route", "show", "match", str(pair.public.address), "scope", "link")
     found = re.search(r" dev (\S+)", routes.stdout)
     if not found:
         raise RefusedError(
@@ -128,7 +130,7 @@ def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpPr
         "public": bool(mine.public),
     }
     for path in (ALIVE_SCRIPT, RELEASE_SCRIPT):
-        node.write_file(path, render_template(path.rpartition("/")[2], values), mode="0755", ignore_pending=True)
+        write_own_file(node, path, render_template(path.rpartition("/")[2], values), mode="0755")
     values = {
         "config": CONFIG,
         "loaded": LOADED,
@@ -138,8 +140,7 @@ def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpPr
         "public": mine.public.address if mine.public else "",
         "public_unit": PUBLIC_UNIT,
     }
-    if node.write_file(DROP_IN, render_template("keepalived-unit.conf", values), ignore_pending=True):
-        node.change("systemctl", "daemon-reload", idempotent=True)
+    write_drop_in(node, KEEPALIVED_UNIT, render_template("keepalived-unit.conf", values))
 
 
 def open_to_peers(task: Task, *, peers: Sequence[str]) -> Result[None]:

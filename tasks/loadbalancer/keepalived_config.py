@@ -13,7 +13,7 @@ from nornir_stack.tasks.loadbalancer.settings import Keepalived, LoadBalancer, P
 from nornir_stack.text import parse_lists
 
 CONFIG = "/etc/keepalived/keepalived.conf"
-DROP_IN = "/etc/systemd/system/keepalived.service.d/nornir-stack.conf"
+KEEPALIVED_UNIT = "keepalived.service"
 LOADED = "/run/nornir-stack-keepalived.loaded"
 ALIVE_SCRIPT = "/usr/local/sbin/haproxy-alive"
 RELEASE_SCRIPT = "/usr/local/sbin/haproxy-release-sessions"

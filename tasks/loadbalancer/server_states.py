@@ -6,6 +6,8 @@ Between reloads the file has only the servers that are drained or in maintenance
 from nornir_stack import Node
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.loadbalancer.haproxy_config import STATE_FILE
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import read_text
 
 NO_STATE = "1\n# be_id be_name srv_id srv_name\n"
 _FORMAT = StoredFormat("HAProxy's file of server states", version=1)  # HAProxy writes the version into the first line
@@ -32,7 +34,7 @@ def read_saved_states(node: Node) -> str:
     Raises:
         LaterFormatError: The file has a later format.
     """
-    text = node.read_file(STATE_FILE, ignore_pending=True) or ""
+    text = read_text(node, STATE_FILE)
     version = text.partition("\n")[0]
     if version.isdigit():
         _FORMAT.check_version(int(version), where=f"{node.name}: {STATE_FILE}")
@@ -43,7 +45,7 @@ def save_forced_states(node: Node, states: str) -> None:
     """Let the next start of HAProxy keep the servers that are drained or in maintenance in this output of `show servers state`."""
     saved, forced = read_saved_states(node), forced_states(states)
     if not saved or _admin_states(saved) != _admin_states(forced):  # other columns count seconds
-        node.write_file(STATE_FILE, forced, ignore_pending=True)
+        write_own_file(node, STATE_FILE, forced)
 
 
 def _admin_states(states: str) -> set[tuple[str, str, int]]:

@@ -8,17 +8,19 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
     ALIVE_SCRIPT,
     CONFIG,
-    DROP_IN,
     HEADER,
+    KEEPALIVED_UNIT,
     PUBLIC_TABLE,
     RELEASE_SCRIPT,
     list_public_routes,
 )
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress, load_balancers
 from nornir_stack.tasks.system.facts import get_family
+from nornir_stack.tasks.system.own_files import read_own_file
+from nornir_stack.tasks.system.present_state import has_file, observe
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.sysctl import sysctl
-from nornir_stack.tasks.system.units import write_unit_file
+from nornir_stack.tasks.system.units import drop_in_path, write_unit_file
 
 UNIT = "nornir-stack-virtual-address.service"
 _UNITS = "/etc/systemd/system"
@@ -49,12 +51,12 @@ def virtual_address(task: Task) -> Result[str]:
 
 def remove_keepalived(node: Node) -> None:
     """Remove keepalived if `loadbalancer.keepalived` set it up. The virtual IP is not shared any longer."""
-    written = node.read_file(CONFIG, ignore_pending=True)
+    written = read_own_file(node, CONFIG)
     if written is None or not written.startswith(HEADER):
         return
     unit = get_family(node).unit("keepalived")
     node.change("systemctl", "disable", "--now", unit, idempotent=True)
-    for path in (CONFIG, DROP_IN, ALIVE_SCRIPT, RELEASE_SCRIPT):
+    for path in (CONFIG, drop_in_path(KEEPALIVED_UNIT), ALIVE_SCRIPT, RELEASE_SCRIPT):
         node.remove_file(path)
     node.change("systemctl", "daemon-reload", idempotent=True)
 
@@ -84,7 +86,7 @@ def _render_public_unit(node: Node, public: PublicAddress, *, is_shared: bool) -
 
 def _add_address(node: Node, address: str, unit: str, text: str) -> None:
     """Write and start the unit that adds an address. `text` is the content of its file."""
-    facts = set(node.read(sh(_PROBE, address, label=f"find the host with {address}"), ignore_pending=True).lines)
+    facts = set(observe(node, sh(_PROBE, address, label=f"find the host with {address}")).lines)
     check_address_free(node.name, address, facts)
     if not _write_unit(node, unit, text) and "present" not in facts:
         node.change("systemctl", "restart", unit, description=f"add {address} again", idempotent=True)
@@ -94,7 +96,7 @@ def _add_address(node: Node, address: str, unit: str, text: str) -> None:
 def _write_unit(node: Node, unit: str, text: str) -> bool:
     """Write the file of a unit, and return whether it changed."""
     path = f"{_UNITS}/{unit}"
-    before = node.read_file(path, ignore_pending=True)
+    before = read_own_file(node, path)
     if before is not None and before != text:
         # Stop the unit before its file changes. Afterwards systemd does not know the old address.
         node.change("systemctl", "stop", unit, idempotent=True)
@@ -104,7 +106,7 @@ def _write_unit(node: Node, unit: str, text: str) -> bool:
 def remove_address(node: Node, unit: str) -> None:
     """Remove the unit that adds an address, and with it the address."""
     path = f"{_UNITS}/{unit}"
-    if node.read_file(path, ignore_pending=True) is not None:
+    if has_file(node, path):
         node.change("systemctl", "disable", "--now", unit, idempotent=True)
         node.remove_file(path)
         node.change("systemctl", "daemon-reload", idempotent=True)

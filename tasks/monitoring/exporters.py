@@ -17,13 +17,13 @@ from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import check_restart, service, service_status
 from nornir_stack.tasks.system.templates import render
+from nornir_stack.tasks.system.units import drop_in_path, write_drop_in
 
 NODE_PORT = 9100
 MYSQLD_PORT = 9104
 ACCOUNT = "prometheus"  # The exporter runs as this user of the system, so it logs in by the socket.
 LOGIN_FILE = "/etc/mysql/nornir-stack-exporter.cnf"
 _TEMPLATES = Path(__file__).with_name("templates")
-_DROP_IN = "/etc/systemd/system/{}.service.d/nornir-stack.conf"
 # Prints a line if another program, or the same one configured by others, has the port.
 _FIND_OTHERS = '[ -e "$1" ] || ss -Hltn "sport = :$2"'
 
@@ -93,18 +93,18 @@ def install_program(task: Task, program: Program, *, clients: tuple[str, ...], f
         files: Its configuration by path. A change restarts the program.
     """
     node = Node(task)
-    drop_in = _DROP_IN.format(program.name)
+    unit = f"{program.name}.service"
+    drop_in = drop_in_path(unit)
     if node.read(sh(_FIND_OTHERS, drop_in, str(program.port), label=f"look for a program on port {program.port}")).text:
         return False
     if get_family(node).name != "debian":
         raise RefusedError(
             f"{node.name}: only Debian has the package {program.name}. Install the program yourself, on port {program.port}."
         )
-    unit = f"{program.name}.service"
     is_running = service_status(task, unit=unit).value.running
-    node.make_directory(drop_in.rpartition("/")[0])
-    written = [node.write_file(drop_in, render_unit(program, clients=clients))]
-    packages(task, present=[program.name], no_start=True)  # creates the user who reads the files
+    written = [write_drop_in(node, unit, render_unit(program, clients=clients))]
+    with node.gate.apart():
+        packages(task, present=[program.name], no_start=True)  # creates the user who reads the files
     for path, text in (files or {}).items():
         written.append(node.write_file(path, text, mode="0640", owner="root:prometheus", ignore_pending=True))
     if is_running and (any(written) or is_stale(node, unit, [drop_in, *(files or ())], ignore_pending=True)):

@@ -66,9 +66,10 @@ from nornir_stack.tasks.networking.state.inherited import (
 from nornir_stack.tasks.networking.state.observe import NetworkState, dns_of_links, read_network
 from nornir_stack.tasks.networking.uplink_settings import dhcp_addresses, with_uplink_bridges
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.units import drop_in_path
 
 TIMEOUT = 60.0
-NETWORKD_DROPIN = "/etc/systemd/system/systemd-networkd.service.d/nornir-stack.conf"
+NETWORKD_DROPIN = drop_in_path("systemd-networkd.service")
 # When ovs-vswitchd starts, it sets the MAC addresses of its devices, and takes devices of its userspace datapath down for that.
 # The kernel refuses a route that networkd adds at that moment (Network is down), and networkd does not try again. Debian has
 # the same order for ifupdown (ovs-vswitchd.service: Before=networking.service). If Open vSwitch fails, networkd still starts.

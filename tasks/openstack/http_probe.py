@@ -4,12 +4,12 @@ import json
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
-from http.client import HTTPException
+from functools import partial
 from typing import Any
 from urllib.parse import urlsplit
 
-from nornir_stack import ConnectError, Node, TimedOutError, UsageError
-from nornir_stack.tasks.system.http_request import request_page
+from nornir_stack import Node, UsageError
+from nornir_stack.tasks.system.http_probe import probe_http
 from nornir_stack.text import url_host
 
 _PORTS = {"http": 80, "https": 443}
@@ -76,28 +76,15 @@ def http_get(node: Node, base: BaseUrl, path: str = "/") -> ProbeResult:
         ConnectError: The host itself is unreachable.
         TimedOutError: The task has no time left.
     """
-    try:
-        status, headers, body = node.gate.read(f"GET {base}{path}", lambda: _request(node, base, path))
-    except ConnectError as error:
-        if not node.connection.alive:
-            raise
-        refused = "refused" in str(error).lower()
-        address = f"{base.host}:{base.port}"
-        return ProbeResult(why=f"nothing listens on {address}" if refused else f"{address} does not answer")
-    except TimedOutError:  # of the task. It is an OSError, too
-        raise
-    except (HTTPException, OSError) as error:
-        name = type(error).__name__
-        return ProbeResult(why=f"the server on {base.host}:{base.port} does not speak {base.scheme.upper()} ({name})")
-    return ProbeResult(identify_service(status, headers, body), status)
-
-
-def _request(node: Node, base: BaseUrl, path: str) -> tuple[int, Mapping[str, str], bytes]:
     tls = None
     if base.scheme == "https":
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
-    return request_page(node, (base.host, base.port), path, tls=tls, accept="application/json")
+    request = partial(probe_http, node, (base.host, base.port), path, tls=tls, accept="application/json")
+    answer = node.gate.read(f"GET {base}{path}", request)
+    if not answer.status:
+        return ProbeResult(why=answer.reason)
+    return ProbeResult(identify_service(answer.status, answer.headers, answer.body), answer.status)
 
 
 def identify_service(status: int, headers: Mapping[str, str], body: bytes) -> str:

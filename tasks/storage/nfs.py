@@ -7,6 +7,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, settings_of
 from nornir_stack.tasks.storage.settings import Export, Storage
 from nornir_stack.tasks.system.facts import get_family
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 
@@ -40,7 +41,7 @@ def nfs_exports(task: Task) -> Result[tuple[str, ...]]:
     family = get_family(node)
     packages(task, present=family.packages_of("nfs-server"))
     node.make_directory(_FILE.rpartition("/")[0])
-    changed = node.write_file(_FILE, render_exports(declared), ignore_pending=True)
+    changed = write_own_file(node, _FILE, render_exports(declared))
     node.run_task(service, unit=family.unit("nfs-server"), state="started", enabled=True)
     if changed or node.read("test", _FILE, "-nt", _EXPORTED, exit_codes=(0, 1)).ok:  # an earlier run ended before exportfs
         node.change("exportfs", "-ra", idempotent=True)

@@ -13,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from nornir_stack import Node, Secret
+from nornir_stack.tasks.system.own_files import read_own_file, write_own_file
 from nornir_stack.values import as_address, parse_network
 
 RENEWAL = timedelta(days=30)  # at the latest. A certificate is renewed in the last quarter of its life
@@ -175,8 +176,8 @@ def is_own_authority(text: str) -> bool:
 
 def write_authority(node: Node, authority: Secret, path: str) -> str:
     """Write the certificate of the CA, unless the file has a current one. Return its text."""
-    text = choose_authority_text(node.read_file(path, ignore_pending=True), authority)
-    node.write_file(path, text, mode="0644", owner="root:root", ignore_pending=True)
+    text = choose_authority_text(read_own_file(node, path), authority)
+    write_own_file(node, path, text, mode="0644", owner="root:root")
     return text
 
 
@@ -192,7 +193,7 @@ def certificate_names(certificate: x509.Certificate) -> set[str]:
 
 def read_recent_file(node: Node, path: str) -> str | None:
     """Read a key or a certificate, unless the step before has just read it."""
-    return node.gate.recent(("file", path), lambda: node.read_file(path, ignore_pending=True))
+    return node.gate.recent(("file", path), lambda: read_own_file(node, path))
 
 
 def read_secret_file(node: Node, path: str) -> Secret | None:
@@ -224,5 +225,5 @@ def write_host_certificate(
     present = read_secret_file(node, path)
     is_current = present is not None and is_valid(present, authority, *names)
     new = present if present and is_current else sign_certificate(authority, *names, for_browsers=for_browsers)
-    node.write_file(path, new, mode="0640", owner=owner, ignore_pending=True)
+    write_own_file(node, path, new, mode="0640", owner=owner)
     return not is_current

@@ -8,6 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, UsageError, parses_arguments
 from nornir_stack.remote_files.ini import get_value
 from nornir_stack.tasks.system.facts import get_family
+from nornir_stack.tasks.system.present_state import has_file
 
 CLUSTER_PACKAGES = ("mariadb", "MariaDB", "galera", "percona", "mysql")
 CLUSTER_UNITS = ("mariadb", "mysql")
@@ -36,7 +37,7 @@ def exclude_from_updates(
     if get_family(node).manager == "apt":
         files = [UNATTENDED_UPGRADES_FILE]
         node.write_file(UNATTENDED_UPGRADES_FILE, unattended_upgrades_blacklist(packages))
-        if node.file_state(NEEDRESTART_FILE.rpartition("/")[0], ignore_pending=True):
+        if has_file(node, NEEDRESTART_FILE.rpartition("/")[0]):
             node.write_file(NEEDRESTART_FILE, needrestart_rules(units))
             files.append(NEEDRESTART_FILE)
         return node.result(tuple(files))

@@ -13,6 +13,7 @@ from nornir_stack.tasks.system.disks.plan import MAX_LABEL_LENGTH, DesiredDisk, 
 from nornir_stack.tasks.system.disks.state import partition_path, read_disk
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import observe
 
 WIPE = read_script("disks/wipe.sh")
 _PARTITION = read_script("disks/partition.sh")
@@ -51,7 +52,7 @@ def data_disk(
     desired = DesiredDisk(device, mount.rstrip("/"), filesystem, label, owner, partition)
     _check_arguments(desired)
     node = Node(task)
-    real = node.read("readlink", "-m", "--", desired.mount, ignore_pending=True).text
+    real = observe(node, "readlink", "-m", "--", desired.mount).text
     if real != desired.mount:  # the kernel lists a mount by its real path
         raise RefusedError(f"{node.name}: the mount point {desired.mount} leads to {real}. Set mount={real}.")
     disk, state = read_disk(node, device, desired.mount)

@@ -4,7 +4,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, parses_arguments
 from nornir_stack.tasks.system.services import read_unit
-from nornir_stack.tasks.system.units import load_unit, write_unit_file
+from nornir_stack.tasks.system.units import load_unit, write_drop_in
 
 _UNIT_TYPES = (".service", ".socket", ".timer", ".path", ".mount", ".target")  # a name such as php8.4-fpm has a dot too
 # systemd.unit(5): RequiresMountsFor= starts the mount first, if systemd has a mount unit for the path. Without one (no line in
@@ -30,7 +30,7 @@ def require_mount(task: Task, *, unit: str, path: str) -> Result[None]:
     node = Node(task)
     name = unit if unit.endswith(_UNIT_TYPES) else f"{unit}.service"
     path = path.rstrip("/") or "/"
-    write_unit_file(node, f"{name}.d/50-nornir-stack-mount.conf", _DROP_IN.format(unit=name, path=path))
+    write_drop_in(node, name, _DROP_IN.format(unit=name, path=path), name="50-nornir-stack-mount")
     if not node.gate.pending:
         load_unit(node, read_unit(node, name), has_changed=False)
     return node.result()

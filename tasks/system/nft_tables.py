@@ -3,6 +3,8 @@
 from collections.abc import Iterable, Mapping, Sequence
 
 from nornir_stack import Node, RefusedError, read_script, sh
+from nornir_stack.tasks.system.present_state import observe
+from nornir_stack.tasks.system.units import drop_in_path
 
 _COMPARE = read_script("compare_tables.sh")
 # RFC 1918, RFC 6598 and RFC 3927.
@@ -39,7 +41,7 @@ def reload_drop_in(rules_file: str) -> tuple[str, str]:
     name = rules_file.rpartition("/")[2].removesuffix(".nft")
     load = f"-/usr/sbin/nft -f {rules_file}"
     text = f"# Written by nornir_stack.\n[Service]\nExecStartPost={load}\nExecReload={load}\nExecStopPost={load}\n"
-    return f"/etc/systemd/system/nftables.service.d/nornir-stack-{name}.conf", text
+    return drop_in_path("nftables.service", f"nornir-stack-{name}"), text
 
 
 def has_tables(node: Node, table: str, text: str) -> bool:
@@ -49,7 +51,7 @@ def has_tables(node: Node, table: str, text: str) -> bool:
         RefusedError: nftables is not installed, or it refuses the rules.
     """
     compare = sh(_COMPARE, table, stdin=text, label=f"compare the rules of {table}")
-    output = node.read(compare, exit_codes=(0, 3), ignore_pending=True)
+    output = observe(node, compare, exit_codes=(0, 3))
     if output.exit_code:
         raise RefusedError(f"{node.name}: nft refuses the rules: {output.stderr.strip()}")
     if output.text == "missing":

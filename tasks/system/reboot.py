@@ -19,6 +19,7 @@ from nornir_stack import (
     read_script,
     sh,
 )
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.text import join_words, parse_lists
 
 REBOOT_SECONDS = 600.0
@@ -86,7 +87,7 @@ def own_boot_id() -> str | None:
 
 
 def _read_boot(node: Node) -> Boot:
-    lines = parse_lists(node.read(sh(_PROBE, label="read the state of the boot"), ignore_pending=True).stdout)
+    lines = parse_lists(observe(node, sh(_PROBE, label="read the state of the boot")).stdout)
     return Boot(
         boot_id=lines["boot-id"][0],
         kernel=lines["kernel"][0],

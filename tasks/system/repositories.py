@@ -22,6 +22,7 @@ from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers import dnf
 from nornir_stack.tasks.system.packages import LOCK_SECONDS
 from nornir_stack.tasks.system.pinned_versions import Pin, install_versions, plan_versions
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.settings import URL, System
 
 _HEAD = "# Written by nornir_stack.\n"
@@ -96,7 +97,7 @@ def repository(
 def _check_apt_reads(node: Node, path: str, text: str, uri: str) -> None:
     """Refuse a file that would stop apt. apt reads no source at all if two files give one repository different keys."""
     check = sh(_CHECK, path, uri.partition("://")[2].rstrip("/") or uri, stdin=text, label=f"let apt check {path}")
-    done = node.read(check, exit_codes=None, ignore_pending=True)
+    done = observe(node, check, exit_codes=None)
     if not done.ok:
         error = done.stderr.strip().partition("\n")[0]
         raise RefusedError(
@@ -123,7 +124,7 @@ def remove_repository(task: Task, *, names: Sequence[str]) -> Result[None]:
             paths = [f"{sources}.sources", f"{sources}.list", keyring, _preference_file(name), _pin_file(name)]
         else:
             paths = [f"{sources}.repo", keyring]
-            if keys := node.read(dnf.trusted_keys_command(keyring), ignore_pending=True).lines:
+            if keys := observe(node, dnf.trusted_keys_command(keyring)).lines:
                 command = dnf.remove_keys_command(keys, LOCK_SECONDS)
                 node.change(command, description=f"remove the key of {name} from rpm", idempotent=True)
         for path in paths:

@@ -7,6 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Duration, Node, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.system.planned_starts import find_planned_start
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.services import MIN_UPTIME, UnitState, reload_note, reload_service, restart_unit, service
 
 _TIMES = read_script("written_times.sh", "unit_and_file_times.sh")
@@ -63,7 +64,7 @@ def read_times(node: Node, unit: str, files: Sequence[str], *, ignore_pending: b
 
 def _has_reloaded(node: Node, unit: str, files: Sequence[str]) -> bool:
     read = sh(_RELOAD_TIMES, reload_note(unit), *files, label=f"read when {unit} was reloaded")
-    reloaded, *written = map(float, node.read(read, ignore_pending=True).lines)
+    reloaded, *written = map(float, observe(node, read).lines)
     return all(time < reloaded for time in written)
 
 

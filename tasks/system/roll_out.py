@@ -20,6 +20,7 @@ from nornir_stack import (
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.package_managers.transaction import PackageState
 from nornir_stack.tasks.system.packages import MANAGERS, PackageManager, check_request, packages
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.restart_if_stale import read_times, started_before_change
 from nornir_stack.tasks.system.services import SETTLE_SECONDS, check_min_uptime, read_unit, restart_unit, wait_for_start
 from nornir_stack.tasks.system.wait_for import Endpoint, check_endpoint, wait_for
@@ -175,7 +176,7 @@ def _manager(node: Node) -> PackageManager:
 
 def _read_package(node: Node, package: str) -> PackageState:
     manager = _manager(node)
-    current = manager.parse_query(node.read(manager.query_command([package]), ignore_pending=True).stdout)
+    current = manager.parse_query(observe(node, manager.query_command([package])).stdout)
     if package not in current.packages:
         raise RefusedError(f"{node.name}: {package} is not installed. Install its first version with system.packages.")
     return current

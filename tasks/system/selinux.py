@@ -6,6 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.facts import SelinuxMode
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.text import format_diff
 
 _READ_MODE = read_script("read_selinux_mode.sh")
@@ -65,7 +66,7 @@ def file_context(task: Task, *, path: str, type: str) -> Result[str] | Result[No
         diff = format_diff("file contexts", [f"{pattern} {current}"] if current else [], [f"{pattern} {type}"])
         node.change("semanage", "fcontext", option, "--type", type, pattern, diff=diff, idempotent=True)
     # With -n, restorecon only lists the files that it would change.
-    wrong = node.read("restorecon", "-R", "-n", "-v", directory, exit_codes=None, ignore_pending=True).lines
+    wrong = observe(node, "restorecon", "-R", "-n", "-v", directory, exit_codes=None).lines
     if current != type or wrong:
         node.change("restorecon", "-R", directory, idempotent=True)
     return node.result(type)

@@ -7,6 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, settings_of, sh
 from nornir_stack.tasks.system.firewall_backends.rules import format_ports, merge_ranges
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.settings import SYSCTL_KEY, System
 from nornir_stack.text import format_diff
 
@@ -48,7 +49,7 @@ def sysctl(task: Task, *, values: Mapping[str, str | int] | None = None, label: 
         sh(_WRITE, *words, label="set kernel settings"), description=f"set {', '.join(new)}", diff=diff, idempotent=True
     )
     # Only now, because a value that the kernel rejects would fail at each boot.
-    node.write_file(path, render_sysctl(desired), ignore_pending=True)
+    write_own_file(node, path, render_sysctl(desired))
 
     def verify() -> Mapping[str, str]:
         result, _ = parse_sysctl(node.read(read_values).stdout, "")

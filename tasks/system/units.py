@@ -1,11 +1,13 @@
 """Files of systemd units, and their drop-ins."""
 
+import posixpath
 import re
 from dataclasses import replace
 
 from nornir.core.task import Task
 
 from nornir_stack import Duration, Node, RefusedError, Result, SecretError, UsageError, continues_dry_run, read_script, sh
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.planned_starts import note_start
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import (
@@ -21,6 +23,7 @@ from nornir_stack.tasks.system.services import (
 from nornir_stack.user_texts import has_secret
 
 UNIT_FOLDER = "/etc/systemd/system"
+_OWN_DROP_IN = "nornir-stack"
 _VERIFY = read_script("verify_units.sh")
 _UNIT = re.compile(r"\w[\w:.-]*(@[\w:.\\-]+)?\.(service|timer|path)", re.ASCII)
 _DROP_IN = re.compile(r"\w[\w.-]*", re.ASCII)
@@ -58,7 +61,7 @@ def unit(
     node = Node(task)
     if unit.rpartition(".")[0] in _CARRY_THE_LOGIN:
         raise RefusedError(f"{node.name}: a change of {unit} can lock you out. Make it with apply_with_rollback.")
-    path = f"{UNIT_FOLDER}/{unit}.d/{drop_in.removesuffix('.conf')}.conf" if drop_in else f"{UNIT_FOLDER}/{unit}"
+    path = drop_in_path(unit, drop_in.removesuffix(".conf")) if drop_in else f"{UNIT_FOLDER}/{unit}"
     text = text.removesuffix("\n") + "\n"
     with node.gate.planning():
         state = read_unit(node, unit, seconds=SETTLE_SECONDS)
@@ -161,10 +164,19 @@ def write_unit_file(node: Node, name: str, text: str) -> bool:
 
     This is for the fixed texts of the library, whose tasks decide themselves when a service may restart.
     """
-    path = f"{UNIT_FOLDER}/{name}"
-    if "/" in name:
-        node.make_directory(path.rpartition("/")[0])
-    has_changed = node.write_file(path, text, ignore_pending=True)
+    has_changed = write_own_file(node, f"{UNIT_FOLDER}/{name}", text)
     if has_changed:
         node.change("systemctl", "daemon-reload", idempotent=True)
     return has_changed
+
+
+def drop_in_path(unit: str, name: str = _OWN_DROP_IN) -> str:
+    """Return the file of a drop-in. `unit` has its type, as in `haproxy.service`."""
+    return f"{UNIT_FOLDER}/{unit}.d/{name}.conf"
+
+
+def write_drop_in(node: Node, unit: str, text: str, *, name: str = _OWN_DROP_IN) -> bool:
+    """Add settings to a unit, which need not exist yet. Otherwise as `write_unit_file`."""
+    path = drop_in_path(unit, name)
+    node.make_directory(posixpath.dirname(path), ignore_pending=True)
+    return write_unit_file(node, path.removeprefix(f"{UNIT_FOLDER}/"), text)

@@ -3,19 +3,17 @@
 import re
 import ssl
 from dataclasses import dataclass
-from http.client import HTTPException
 from urllib.parse import urlsplit, urlunsplit
 
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, Duration, Node, Result, TimedOutError, UsageError, parses_arguments
-from nornir_stack.tasks.system.http_request import request_page
+from nornir_stack import Duration, Node, Result, TimedOutError, UsageError, parses_arguments
+from nornir_stack.tasks.system.http_probe import probe_http, probe_port
 from nornir_stack.text import url_host
 
 _PORTS = range(1, 65536)
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _PAUSE_SECONDS = 0.5
-_SOURCE = re.compile(r"^.*?: (?=no answer at )")  # a connection names its host by the address of sshd
 
 
 @dataclass(frozen=True)
@@ -94,14 +92,11 @@ def _parse_url(url: str) -> tuple[str, int]:
 
 
 def _find_problem(node: Node, peer: tuple[str, int], url: str, wanted: int) -> str:
-    shell = node.connection  # if the host itself does not answer, the task fails immediately
-    try:
-        if not url:
-            shell.open_socket(peer).close()
-            return ""
-        parts = urlsplit(url)
-        path = urlunsplit(("", "", parts.path or "/", parts.query, ""))
-        status, _, _ = request_page(node, peer, path, tls=ssl.create_default_context() if parts.scheme == "https" else None)
-    except (ConnectError, HTTPException, OSError) as error:
-        return _SOURCE.sub("", f"{error!s:.200}")
-    return "" if status == wanted else f"status {status} instead of {wanted}"
+    if not url:
+        return probe_port(node, peer)
+    parts = urlsplit(url)
+    path = urlunsplit(("", "", parts.path or "/", parts.query, ""))
+    answer = probe_http(node, peer, path, tls=ssl.create_default_context() if parts.scheme == "https" else None)
+    if not answer.status:
+        return answer.reason
+    return "" if answer.status == wanted else f"status {answer.status} instead of {wanted}"

@@ -10,8 +10,10 @@ from nornir_stack.tasks.ceph.parts.clients import CONFIG, ceph_user, write_confi
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid, format_keyring
 from nornir_stack.tasks.ceph.settings import CEPH, PORTS, Ceph, ceph_hosts
 from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.units import write_drop_in
 
 _PACKAGES = ("ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd")
 _READ = read_script("read_monitor.sh")
@@ -52,12 +54,11 @@ def install(task: Task) -> Result[None]:
 
 
 def _write_drop_ins(node: Node) -> None:
-    """Write the additions to Ceph's units. `system.service` reloads systemd before the next start."""
-    files = {f"/etc/systemd/system/ceph-{daemon}@.service.d/nornir-stack.conf": text for daemon, text in _DROP_INS.items()}
-    files[f"{_MODULES}/bcrypt.py"] = "# Written by nornir_stack (ceph.deploy). This module is empty on purpose.\n"
-    for path, text in files.items():
-        node.make_directory(path.rpartition("/")[0])
-        node.write_file(path, text, ignore_pending=True)
+    """Write the additions to Ceph's units."""
+    node.make_directory(_MODULES)
+    write_own_file(node, f"{_MODULES}/bcrypt.py", "# Written by nornir_stack (ceph.deploy). This module is empty on purpose.\n")
+    for daemon, text in _DROP_INS.items():
+        write_drop_in(node, f"ceph-{daemon}@.service", text)
 
 
 def _open_ports(task: Task) -> Result[None]:

@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from nornir_stack import DatabaseError, MySqlClient, Node
+from nornir_stack.tasks.system.present_state import read_rows
 
 type Groups = tuple[tuple[str, ...], ...]
 """The members, grouped by equal values. The largest group is first."""
@@ -35,7 +36,7 @@ class Servers:
         finally:
             for sql in self.clients.values():
                 with suppress(DatabaseError):  # a lost session has no settings
-                    sql.read("SET SESSION wsrep_sync_wait = 0, time_zone = DEFAULT", ignore_pending=True)
+                    read_rows(sql, "SET SESSION wsrep_sync_wait = 0, time_zone = DEFAULT")
 
     def _prepare_sessions(self) -> None:
         for statement in _SESSION:
@@ -46,7 +47,7 @@ class Servers:
         rows = {}
         for name, sql in self.clients.items():
             try:
-                rows[name] = sql.read(statement, *values, ignore_pending=True)
+                rows[name] = read_rows(sql, statement, *values)
             except DatabaseError as error:
                 raise DatabaseError(name, error.code, error.message) from None
         return rows

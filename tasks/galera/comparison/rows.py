@@ -9,6 +9,7 @@ from nornir_stack import MySqlClient
 from nornir_stack.tasks.galera.comparison.definitions import is_user_database
 from nornir_stack.tasks.galera.comparison.readings import Groups, Servers
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
+from nornir_stack.tasks.system.present_state import read_rows
 
 # A schema change or a backup has to wait for the statement that reads a chunk. With this size it takes a fraction of a second.
 _CHUNK_ROWS, _CHUNK_BYTES = 10_000, 8 << 20
@@ -68,7 +69,7 @@ class NoKeyError(Exception):
 def list_tables(sql: MySqlClient) -> list[Table]:
     """List the tables that keep their rows on the member's disk, the smallest first."""
     tables = []
-    for row in sql.read(_TABLES, ignore_pending=True):
+    for row in read_rows(sql, _TABLES):
         if row["engine"] in {"InnoDB", "MyISAM", "Aria", None}:  # None: the server cannot open it
             chunk_rows = min(max(_CHUNK_BYTES // (row["row_bytes"] or 1), 1), _CHUNK_ROWS)
             tables.append(Table(row["db"], row["name"], row["engine"] or "InnoDB", row["row_count"] or 0, chunk_rows))
@@ -81,7 +82,7 @@ def list_chunks(sql: MySqlClient, table: Table) -> Iterator[Chunk]:
     Raises:
         NoKeyError: The table cannot be divided.
     """
-    columns = sql.read(_COLUMNS, table.database, table.name, ignore_pending=True)
+    columns = read_rows(sql, _COLUMNS, table.database, table.name)
     checksum, key = _row_checksum(columns), _read_key(sql, table, columns)
     name = f"{_quote(table.database)}.{_quote(table.name)}"
     if not key:
@@ -93,7 +94,7 @@ def list_chunks(sql: MySqlClient, table: Table) -> Iterator[Chunk]:
     above, lower = "%s", [True]
     while True:
         find_end = f"SELECT {listed} FROM {name} WHERE {above} ORDER BY {listed} LIMIT 1 OFFSET %s"  # noqa: S608  quoted
-        ends = sql.read(find_end, *lower, table.chunk_rows - 1, ignore_pending=True)
+        ends = read_rows(sql, find_end, *lower, table.chunk_rows - 1)
         if not ends:
             yield Chunk(f"FROM {name} WHERE {above}", tuple(lower), checksum, key, is_last=True)
             return
@@ -140,7 +141,7 @@ def _row_checksum(columns: Sequence[dict[str, Any]]) -> str:
 def _read_key(sql: MySqlClient, table: Table, columns: Sequence[dict[str, Any]]) -> tuple[str, ...]:
     """Return the columns of the primary key, if its index can find the rows between two values."""
     unordered = {column["name"] for column in columns if column["type"] in _UNORDERED_TYPES}
-    parts = sql.read(_KEY, table.database, table.name, ignore_pending=True)
+    parts = read_rows(sql, _KEY, table.database, table.name)
     if any(not part["is_whole"] or part["name"] in unordered for part in parts):
         return ()
     return tuple(_quote(part["name"]) for part in parts)

@@ -15,6 +15,8 @@ from nornir_stack import Node, RefusedError, Result
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.planning.given_up import merge_exclusions
 from nornir_stack.tasks.galera.planning.member import Exclusion
+from nornir_stack.tasks.system.own_files import read_own_file, write_own_file
+from nornir_stack.tasks.system.present_state import has_file, observe
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.units import write_unit_file
 
@@ -56,7 +58,7 @@ def parse_exclusions(text: str) -> tuple[Exclusion, ...]:
 def read_exclusions(task: Task) -> Result[tuple[Exclusion, ...]]:
     """Read the record of this member or arbitrator."""
     node = Node(task)
-    text = node.read_file(RECORD, ignore_pending=True)
+    text = read_own_file(node, RECORD)
     return node.result(() if text is None else parse_exclusions(text))
 
 
@@ -65,12 +67,12 @@ def apply_exclusions(task: Task, *, exclusions: Sequence[Exclusion]) -> Result[N
     node = Node(task)
     merged = merge_exclusions([*read_exclusions(task).value, *exclusions])
     node.make_directory(RECORD.rpartition("/")[0])
-    node.write_file(RECORD, _FORMAT.format_json({"exclusions": [asdict(entry) for entry in merged]}), ignore_pending=True)
+    write_own_file(node, RECORD, _FORMAT.format_json({"exclusions": [asdict(entry) for entry in merged]}))
 
     addresses = {exclusion.address for exclusion in merged if not exclusion.has_ended}
     wanted = {(address, port) for address in addresses for port in ("dport", "sport")}
     _write_unit(node, sorted(wanted))
-    present = set(_SHOWN_RULE.findall(node.read("ip", "-4", "rule", "show", "priority", _PRIORITY, ignore_pending=True).text))
+    present = set(_SHOWN_RULE.findall(observe(node, "ip", "-4", "rule", "show", "priority", _PRIORITY).text))
     for verb, rules in (("add", wanted - present), ("delete", present - wanted)):
         for address, port in sorted(rules):
             node.change(*_rule_command(verb, address, port), keeps_connection=True)
@@ -89,7 +91,7 @@ def _write_unit(node: Node, rules: Sequence[tuple[str, str]]) -> None:
         commands = "\n".join(f"ExecStart=-{' '.join(_rule_command('add', *rule))}" for rule in rules)
         write_unit_file(node, UNIT, _UNIT_TEXT.format(commands=commands))
         node.run_task(service, unit=UNIT, enabled=True)
-    elif node.read_file(path, ignore_pending=True) is not None:
+    elif has_file(node, path):
         node.change("systemctl", "disable", UNIT, idempotent=True)
         node.remove_file(path)
         node.change("systemctl", "daemon-reload", idempotent=True)

@@ -27,6 +27,7 @@ from nornir_stack.tasks.galera.member.vendors import Product, product_on
 from nornir_stack.tasks.galera.planning.member import DONOR, ZERO_UUID, Member, Position, with_recovered_position
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.system.facts import facts
+from nornir_stack.tasks.system.present_state import observe
 
 _VARIABLES = (
     "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'datadir', 'innodb_flush_log_at_trx_commit', 'wsrep_on', "
@@ -141,7 +142,7 @@ def read_next_options(node: Node) -> dict[str, str]:
     galera, product = get_member_settings(node)
     script = f'{probe.SERVER_OPTIONS}server_options "$@"'
     read = sh(script, product.unit, galera.vendor.option_groups, label="read the options of the next start")
-    return probe.parse_options(node.gate.recent(_OPTIONS, lambda: tuple(node.read(read, ignore_pending=True).lines)))
+    return probe.parse_options(node.gate.recent(_OPTIONS, lambda: tuple(observe(node, read).lines)))
 
 
 def _peer_ports(node: Node, galera: Galera, ask: Sequence[str]) -> dict[tuple[str, int], str]:
@@ -164,7 +165,7 @@ def get_member_settings(node: Node) -> tuple[Galera, Product]:
 
 def find_datadir(node: Node) -> str:
     """Return the path of the member's data directory without links. Files next to it are on the same disk."""
-    return node.read("readlink", "-m", "--", get_member_settings(node)[0].datadir, ignore_pending=True).text
+    return observe(node, "readlink", "-m", "--", get_member_settings(node)[0].datadir).text
 
 
 def require_no_leftovers(node: Node, member: Member) -> None:

@@ -17,6 +17,7 @@ from nornir_stack.tasks.galera.member.time_limits import (
 )
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.system.present_state import observe
 
 NO_PROGRESS = 124  # exit code of run_while_progressing.sh
 _CHECK_SECONDS = 30.0
@@ -166,7 +167,7 @@ def _wait_after_boot(node: Node, seconds: int) -> None:
         return
 
     def read_uptime() -> float:
-        return float(node.read("cat", "/proc/uptime", ignore_pending=True).text.split()[0])
+        return float(observe(node, "cat", "/proc/uptime").text.split()[0])
 
     what = f"the host has been up for {seconds} s, before which the unit refuses to start"
     node.wait_until(what, read_uptime, lambda uptime: uptime > seconds, timeout=2 * seconds, pause=5)

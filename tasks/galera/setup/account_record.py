@@ -19,6 +19,7 @@ from nornir_stack.tasks.galera.setup.privileges import (
     split_privileges,
     unquote,
 )
+from nornir_stack.tasks.system.present_state import read_rows
 
 Account = tuple[str, str]
 Privileges = frozenset[tuple[str, str]]
@@ -108,7 +109,7 @@ def forget_account(sql: MySqlClient, account: Account) -> None:
 
 
 def _existing_accounts(sql: MySqlClient) -> set[Account]:
-    rows = sql.read("SELECT User AS user, Host AS host FROM mysql.user", ignore_pending=True)
+    rows = read_rows(sql, "SELECT User AS user, Host AS host FROM mysql.user")
     return {(str(row["user"]), str(row["host"])) for row in rows}
 
 
@@ -149,7 +150,7 @@ def former_privileges(record: Privileges, declared: Privileges, have: Privileges
 
 def _single_privileges(sql: MySqlClient, account: Account) -> Privileges:
     grantee = "'{}'@'{}'".format(*account)
-    rows = sql.read(_SINGLE, grantee, grantee, grantee, ignore_pending=True)
+    rows = read_rows(sql, _SINGLE, grantee, grantee, grantee)
     return split_privileges(f"{row['what']} ON {row['target']}" for row in rows)
 
 

@@ -19,6 +19,7 @@ from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blo
 from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, read_table, require_known_format
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash, password_hash
 from nornir_stack.tasks.galera.setup.privileges import split_privileges, undeclared_grants
+from nornir_stack.tasks.system.present_state import read_rows
 
 PROBE_SCHEMA = SCHEMA
 _WITH_OPTION = " WITH GRANT OPTION"
@@ -78,9 +79,7 @@ def account_differences(task: Task) -> Result[tuple[str, ...]]:
     former = {(one.user, one.host) for one in removals}
     for user in galera.users:
         label = f"{user.name}@{user.host}"
-        rows = sql.read(
-            "SELECT plugin FROM mysql.user WHERE User = %s AND Host = %s", user.name, user.host, ignore_pending=True
-        )
+        rows = read_rows(sql, "SELECT plugin FROM mysql.user WHERE User = %s AND Host = %s", user.name, user.host)
         if not rows:
             continue
         if user.plugin is None and rows[0]["plugin"] not in {"", accounts.password_plugin}:
@@ -107,7 +106,7 @@ def _login_remarks(sql: MySqlClient, accounts: Accounts, user: User) -> list[str
     """Say why a user cannot log in with the declared password, or also with another one. An operator may want this."""
     label = f"{user.name}@{user.host}"
     remarks = []
-    for state in sql.read(accounts.state_query, user.name, user.host, ignore_pending=True):
+    for state in read_rows(sql, accounts.state_query, user.name, user.host):
         if state["locked"]:
             remarks.append(f"{label} is locked and cannot log in. Use ALTER USER with ACCOUNT UNLOCK.")
         if state["expired"]:
@@ -122,7 +121,7 @@ def _login_remarks(sql: MySqlClient, accounts: Accounts, user: User) -> list[str
 
 def _ensure_socket_login(sql: MySqlClient) -> None:
     """Create mysql@localhost, as which mariabackup logs in on a donor, if an old installation does not have this user."""
-    if not sql.read("SELECT User FROM mysql.user WHERE User = 'mysql' AND Host = 'localhost'", ignore_pending=True):
+    if not read_rows(sql, "SELECT User FROM mysql.user WHERE User = 'mysql' AND Host = 'localhost'"):
         sql.change("CREATE USER mysql@localhost IDENTIFIED VIA unix_socket", idempotent=True)
         sql.change(f"GRANT {_SST_GRANTS} TO mysql@localhost", idempotent=True)
 
@@ -140,7 +139,7 @@ def quote_identifier(name: str) -> str:
 
 def require_hashes_accepted(sql: MySqlClient, accounts: Accounts) -> None:
     """Refuse to set a password if the server accepts only clear text. The library sends hashes, so that no log has a password."""
-    if accounts.validators_query and (rows := sql.read(accounts.validators_query, ignore_pending=True)):
+    if accounts.validators_query and (rows := read_rows(sql, accounts.validators_query)):
         raise RefusedError(
             f"The plugin {rows[0]['name']} validates passwords, so the server refuses their hashes. Set"
             " 'strict_password_validation: 0' in galera.server_options, and run 'SET GLOBAL strict_password_validation = 0' on each"
@@ -154,7 +153,7 @@ def _sync_root(sql: MySqlClient, accounts: Accounts, password: Secret) -> None:
         sync_user(sql, accounts, User(name="root", host="127.0.0.1", password=password, grants=(f"ALL ON *.*{_WITH_OPTION}",)))
         return
     wanted = native_hash(password.reveal())
-    rows = sql.read("SELECT Priv FROM mysql.global_priv WHERE User = 'root' AND Host = 'localhost'", ignore_pending=True)
+    rows = read_rows(sql, "SELECT Priv FROM mysql.global_priv WHERE User = 'root' AND Host = 'localhost'")
     ways = json.loads(rows[0]["Priv"]) if rows else {}
     if wanted not in json.dumps(ways):
         require_no_doubt(password)
@@ -169,7 +168,7 @@ def _sync_root(sql: MySqlClient, accounts: Accounts, password: Secret) -> None:
 
 def _require_server_tls(node: Node, sql: MySqlClient, accounts: Accounts) -> None:
     """Refuse `require_ssl` if no client could use TLS."""
-    if sql.read(accounts.tls_query, ignore_pending=True)[0]["tls"] != "YES":
+    if read_rows(sql, accounts.tls_query)[0]["tls"] != "YES":
         raise RefusedError(
             f"{node.name}: galera.users has require_ssl, but the server offers no TLS to clients. Run galera.rolling_restart, and then"
             " this command again. If the members do not encrypt their own traffic, run galera.enable_tls instead."
@@ -178,7 +177,7 @@ def _require_server_tls(node: Node, sql: MySqlClient, accounts: Accounts) -> Non
 
 def _load_plugins(sql: MySqlClient, plugins: Collection[str]) -> None:
     """Load authentication plugins. Galera replicates this (measured with 10.11 and 11.8)."""
-    rows = sql.read("SELECT PLUGIN_NAME AS name FROM information_schema.PLUGINS", ignore_pending=True) if plugins else []
+    rows = read_rows(sql, "SELECT PLUGIN_NAME AS name FROM information_schema.PLUGINS") if plugins else []
     for plugin in sorted(set(plugins) - {row["name"] for row in rows}):
         sql.change(f"INSTALL SONAME '{_LIBRARIES[plugin]}'")
 
@@ -186,11 +185,11 @@ def _load_plugins(sql: MySqlClient, plugins: Collection[str]) -> None:
 def sync_user(sql: MySqlClient, accounts: Accounts, user: User) -> None:
     """Create a user, or give it its password and the grants that it lacks."""
     label = f"{user.name}@{user.host}"
-    rows = sql.read(
+    rows = read_rows(
+        sql,
         "SELECT plugin, authentication_string AS way, ssl_type FROM mysql.user WHERE User = %s AND Host = %s",
         user.name,
         user.host,
-        ignore_pending=True,
     )
     row = rows[0] if rows else {}
     login, secret = "", []
@@ -280,5 +279,5 @@ def _read_probe_rows(sql: MySqlClient) -> frozenset[str]:
             ) from error
         raise
     finally:
-        sql.read(_SYNC_WAIT, 0, ignore_pending=True)
+        read_rows(sql, _SYNC_WAIT, 0)
     return frozenset(str(row["mark"]) for row in rows)

@@ -22,6 +22,7 @@ from nornir_stack.tasks.system.authority import (
     read_secret_file,
     write_host_certificate,
 )
+from nornir_stack.tasks.system.present_state import read_rows
 
 FOLDER = str(PurePosixPath(LIBRARY_TLS.ca).parent)
 AUTHORITY = f"{FOLDER}/ca.key"  # the key and the certificate of the CA, for root only
@@ -182,7 +183,7 @@ def reload_certificate(node: Node) -> None:
     )
     sql = MySqlClient(node)
     query = "SELECT @@wsrep_provider_options LIKE '%socket.ssl_cert = /%' AS encrypts, @@ssl_cert AS for_clients"
-    (row,) = sql.read(query, ignore_pending=True)
+    (row,) = read_rows(sql, query)
     if row["encrypts"]:
         sql.change(f"SET GLOBAL {option}", idempotent=True)
     if row.get("for_clients") == LIBRARY_TLS.cert:

@@ -15,6 +15,7 @@ from nornir_stack.tasks.galera.setup.privileges import (
     split_privileges,
     unquote,
 )
+from nornir_stack.tasks.system.present_state import read_rows
 
 _WITH_OPTION = f" WITH {OPTION}"
 _NO_ACCOUNT = 1141  # ER_NONEXISTING_GRANT
@@ -23,14 +24,14 @@ _WILDCARDS = {"%": ".*", "_": "."}
 
 def list_databases(sql: MySqlClient) -> set[str]:
     """List the databases of the server."""
-    rows = sql.read("SELECT SCHEMA_NAME FROM information_schema.SCHEMATA", ignore_pending=True)
+    rows = read_rows(sql, "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA")
     return {str(row["SCHEMA_NAME"]) for row in rows}
 
 
 def read_grants(sql: MySqlClient, user: str, host: str) -> list[str]:
     """Return the grants of an account, such as "SELECT ON `shop`.*". An account that does not exist has none."""
     try:
-        rows = sql.read("SHOW GRANTS FOR %s@%s", user, host, ignore_pending=True)
+        rows = read_rows(sql, "SHOW GRANTS FOR %s@%s", user, host)
     except DatabaseError as error:
         if error.code == _NO_ACCOUNT:
             return []
@@ -46,7 +47,7 @@ def _with_all_privileges(sql: MySqlClient, grants: list[str]) -> list[str]:
     if len(everywhere) <= 1:
         return grants
     have = {what for what, _ in split_privileges(everywhere)}
-    known = {str(row["Privilege"]).upper() for row in sql.read("SHOW PRIVILEGES", ignore_pending=True)}
+    known = {str(row["Privilege"]).upper() for row in read_rows(sql, "SHOW PRIVILEGES")}
     if known - have - {"USAGE", "PROXY", OPTION}:
         return grants
     option = " WITH GRANT OPTION" if OPTION in have else ""

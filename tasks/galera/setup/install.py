@@ -23,6 +23,7 @@ from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.mounts import require_mount
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.services import list_running, service
 
 # A new host does not have the program.
@@ -102,7 +103,7 @@ def read_config_options(node: Node, text: str) -> dict[str, str]:
     """Let the server's own tool read the text of a configuration file. Return its options."""
     groups = settings_of(node.host, Galera).vendor.option_groups.split()
     read = sh(_READ_CONFIG, *groups, stdin=text, label="read the configuration as the server does")
-    return parse_options(node.gate.recent(read, lambda: node.read(read, ignore_pending=True)).lines)
+    return parse_options(node.gate.recent(read, lambda: observe(node, read)).lines)
 
 
 def write_config(task: Task) -> Result[tuple[str, ...]]:

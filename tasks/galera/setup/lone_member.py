@@ -11,7 +11,8 @@ from nornir_stack import Node, Result
 from nornir_stack.tasks.galera.member.declared import has_one_vote
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
-from nornir_stack.tasks.system.units import write_unit_file
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.units import write_drop_in
 
 _HEADER = "# Written by nornir_stack (galera.deploy)"
 _FLAG = f"{_HEADER}, while this member is the whole cluster.\n_WSREP_NEW_CLUSTER=--wsrep-new-cluster\n"
@@ -26,6 +27,6 @@ def bootstrap_at_each_start(task: Task) -> Result[None]:
     if not has_one_vote(task.nornir.inventory) or product.bootstrap_unit:
         return node.result()
     node.make_directory(LONE_BOOTSTRAP.rpartition("/")[0])
-    write_unit_file(node, f"{product.unit}.d/nornir-stack-lone-member.conf", _DROP_IN)
-    node.write_file(LONE_BOOTSTRAP, _FLAG, ignore_pending=True)
+    write_drop_in(node, product.unit, _DROP_IN, name="nornir-stack-lone-member")
+    write_own_file(node, LONE_BOOTSTRAP, _FLAG)
     return node.result()

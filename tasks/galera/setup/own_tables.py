@@ -4,6 +4,7 @@ import re
 
 from nornir_stack import DatabaseError, MySqlClient
 from nornir_stack.stored_formats import StoredFormat
+from nornir_stack.tasks.system.present_state import read_rows
 
 SCHEMA = "nornir_stack"
 NO_TABLE = (1146, 1049)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR
@@ -20,7 +21,7 @@ def create_table(sql: MySqlClient, table: str, columns: str) -> None:
 
 def require_known_format(sql: MySqlClient, table: str) -> None:
     """Raise LaterFormatError if a later release has created or changed a table."""
-    for row in sql.read(_COMMENT, *table.split("."), ignore_pending=True):
+    for row in read_rows(sql, _COMMENT, *table.split(".")):
         if version := re.fullmatch(r"format (\d+)", row["comment"]):
             _FORMAT.check_version(int(version[1]), where=table)
 
@@ -33,7 +34,7 @@ def read_table(sql: MySqlClient, columns: str, table: str) -> list[dict[str, str
     """
     require_known_format(sql, table)
     try:
-        return sql.read(f"SELECT {columns} FROM {table}", ignore_pending=True)  # noqa: S608  constants
+        return read_rows(sql, f"SELECT {columns} FROM {table}")  # noqa: S608  constants
     except DatabaseError as error:
         if error.code in NO_TABLE:
             return None

@@ -9,6 +9,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, read_l
 from nornir_stack.tasks.galera.planning.compatibility import format_release, parse_version
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.system.facts import read_facts
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.support import mariadb_notes
 
 # The releases in these systems' own repositories. A new host may not have package lists yet.
@@ -42,7 +43,7 @@ def release_blockers(task: Task) -> Result[tuple[str, ...]]:
 
 
 def _read_candidate(node: Node, package: str) -> str | None:
-    policy = node.read("env", "LC_ALL=C", "apt-cache", "policy", package, ignore_pending=True).stdout
+    policy = observe(node, "env", "LC_ALL=C", "apt-cache", "policy", package).stdout
     candidate = re.search(r"Candidate: (\d\S*)", policy)
     return candidate[1] if candidate else None
 

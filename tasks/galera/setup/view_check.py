@@ -4,7 +4,8 @@ from shlex import quote
 
 from nornir_stack import Node, read_script
 from nornir_stack.tasks.galera.member.observe import get_member_settings
-from nornir_stack.tasks.system.units import write_unit_file
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.units import write_drop_in
 
 SCRIPT = "/usr/local/sbin/galera-check-view"
 _HEADER = "# Written by nornir_stack (galera.deploy)."
@@ -15,6 +16,6 @@ def install_view_check(node: Node, state_folder: str) -> None:
     """Let systemd run view_check.sh before each start of the server. `state_folder` has its gvwstate.dat."""
     _, product = get_member_settings(node)
     script = f"#!/bin/sh\n{_HEADER}\nset -- {quote(product.config)} {quote(state_folder)}\n{_CHECK}"
-    node.write_file(SCRIPT, script, mode="0755", ignore_pending=True)
+    write_own_file(node, SCRIPT, script, mode="0755")
     drop_in = f"{_HEADER}\n[Service]\nExecStartPre=/bin/sh {SCRIPT}\n"
-    write_unit_file(node, f"{product.unit}.d/nornir-stack-view.conf", drop_in)
+    write_drop_in(node, product.unit, drop_in, name="nornir-stack-view")

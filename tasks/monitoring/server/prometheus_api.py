@@ -1,17 +1,18 @@
 """Ask a program of Prometheus for its state by HTTP, through the connection of its host."""
 
 import re
-from http.client import HTTPConnection, HTTPException
+from http import HTTPStatus
 
-from nornir_stack import ConnectError, Node
-
-_TIMEOUT = 20.0
-_OK = 200
+from nornir_stack import Node
+from nornir_stack.tasks.system.http_probe import probe_http
 
 
 def read_page(node: Node, port: int, path: str) -> str | None:
     """Return a page of a server on this host, or None if it does not answer."""
-    return node.gate.read(f"GET http://127.0.0.1:{port}{path}", lambda: _get(node, port, path))
+    answer = node.gate.read(
+        f"GET http://127.0.0.1:{port}{path}", lambda: probe_http(node, ("127.0.0.1", port), path, whole=True)
+    )
+    return answer.body.decode("utf-8", "replace") if answer.status == HTTPStatus.OK else None
 
 
 def read_metric(page: str, name: str) -> float | None:
@@ -22,22 +23,3 @@ def read_metric(page: str, name: str) -> float | None:
     """
     found = re.search(rf"^{re.escape(name)} (\S+)$", page, re.MULTILINE)
     return float(found[1]) if found else None
-
-
-def _get(node: Node, port: int, path: str) -> str | None:
-    try:
-        socket = node.connection.open_socket(("127.0.0.1", port))
-    except ConnectError:
-        if not node.connection.alive:
-            raise
-        return None
-    with socket:
-        socket.settimeout(_TIMEOUT)
-        connection = HTTPConnection("127.0.0.1", port)
-        connection.sock = socket
-        try:
-            connection.request("GET", path, headers={"Connection": "close"})
-            with connection.getresponse() as response:
-                return response.read().decode("utf-8", "replace") if response.status == _OK else None
-        except HTTPException, OSError:
-            return None

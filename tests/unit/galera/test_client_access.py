@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.galera.health_endpoint import HealthAnswer, parse_answer
+from nornir_stack.tasks.galera.health_endpoint import HealthAnswer
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients, client_blockers, describe_remedy
 from nornir_stack.tasks.galera.planning.health import client_problems, deployment_problems, describe_state, health_problems
 from nornir_stack.tasks.system.templates import render
@@ -49,6 +49,11 @@ def test_the_server_selects_what_stops_clients(server: Server) -> None:
         ask(server, f"SET GLOBAL {change}")
         assert change in client_blockers(ask(server, condition), None, {})
     assert "read_only" not in ask(server, f"SHOW GLOBAL VARIABLES WHERE {blocks_clients(['Read-Only'])}")
+
+
+def parse_answer(answer):
+    _, status, message = answer.decode().splitlines()[0].split(" ", 2)
+    return HealthAnswer(int(status), message)
 
 
 def health_script(folder: Path, client: str, full_disk: int = 0) -> str:

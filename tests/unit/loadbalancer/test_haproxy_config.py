@@ -9,7 +9,6 @@ from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventor
 
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.settings import settings_of
-from nornir_stack.tasks.galera.health_endpoint import HealthAnswer, parse_answer
 from nornir_stack.tasks.loadbalancer.haproxy import keep_valid_states, parse_alerts
 from nornir_stack.tasks.loadbalancer.haproxy_config import (
     find_listener,
@@ -224,22 +223,6 @@ def test_what_haproxy_says_against_a_file_is_shown_without_its_prefixes() -> Non
 def test_show_info_is_read() -> None:
     """Values may contain colons."""
     assert parse_pairs("Name: HAProxy\nUptime: 0d 0:01\n", ":")["Uptime"] == "0d 0:01"
-
-
-@pytest.mark.parametrize(
-    ("answer", "health"),
-    [
-        (b"HTTP/1.0 200 Synced\r\n\r\nSynced\n", HealthAnswer(200, "Synced")),
-        (b"HTTP/1.0 503 the member is Joined\r\n\r\n", HealthAnswer(503, "the member is Joined")),
-        (b"HTTP/1.0 503\r\n\r\n", HealthAnswer(503, "")),
-        (b"", HealthAnswer(0, "the connection was closed without an answer")),
-        (b"\xff\x00 nonsense", HealthAnswer(0, "the connection was closed without an answer")),
-    ],
-)
-def test_the_answer_of_a_member_is_read(answer: bytes, health: HealthAnswer) -> None:
-    """The answer has a status and a sentence. Anything else counts as status 0."""
-    assert parse_answer(answer) == health
-    assert health.is_ok == (health.status == 200)
 
 
 @given(path=accepted(SocketPath))

@@ -60,8 +60,10 @@ def test_a_deployment(site: Site) -> None:
     """One member creates the account before its exporter starts. The run fails, because Prometheus does not answer."""
     assert "does not answer on port 9090" in reasons(site.run(deploy()))
     assert [change for change in site.changes if change.startswith("db1") and " /" not in change] == [
+        "db1: systemctl daemon-reload",
         "db1: systemctl start -- prometheus-node-exporter.service",
         "db1: CREATE USER IF NOT EXISTS prometheus@localhost IDENTIFIED WITH unix_socket",
+        "db1: systemctl daemon-reload",
         "db1: systemctl start -- prometheus-mysqld-exporter.service",
     ]
     assert site["db2"].statements == []

@@ -15,6 +15,7 @@ from nornir_stack.tasks.openstack.deployment import keepalive
 from nornir_stack.tasks.openstack.keystone.fernet_keys import FernetKeys
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
+from nornir_stack.tasks.system.http_probe import HttpAnswer
 from tests.unit.maintenance.models import note_step, note_task
 from tests.unit.openstack.keystone.test_fernet_keys import OLD
 from tests.unit.openstack.test_http_probe import KEYSTONE
@@ -29,8 +30,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Result
     from nornir_stack.execution.events import Event
-    from nornir_stack.tasks.openstack.http_probe import BaseUrl
-    from tests.unit.scripted import Script, Site
+from tests.unit.scripted import Script, Site
 
 steps = import_module("nornir_stack.tasks.openstack.deploy")
 
@@ -132,12 +132,12 @@ def test_ovn_restarts_after_its_clients_know_all_members(site: Site, monkeypatch
 def test_an_api_that_hangs_does_not_hide_the_others(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """Neutron takes all the time of the read. Keystone is not called silent for that, and its own check does not ask Neutron."""
 
-    def request(_node: Node, base: BaseUrl, _path: str) -> tuple[int, dict[str, str], bytes]:
-        if base.port == 9696:
+    def request(_node, peer, _path, **_options):
+        if peer[1] == 9696:
             raise TimedOutError("the time is up")
-        return 200, {}, json.dumps({"version": KEYSTONE}).encode()
+        return HttpAnswer(200, "OK", {}, json.dumps({"version": KEYSTONE}).encode())
 
-    monkeypatch.setattr(http_probe, "_request", request)
+    monkeypatch.setattr(http_probe, "probe_http", request)
     site["control1"].answer("list listeners", "LISTEN 0 1 127.0.0.1:9696 *:*\nLISTEN 0 1 127.0.0.1:5000 *:*\n----\n")
     assert "the time is up" in reasons(site.run(steps.service_status, on=hosts("control1")))
     answers = steps._apis_answer(("identity",), "control1", 1)

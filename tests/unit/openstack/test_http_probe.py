@@ -1,12 +1,9 @@
 """The version list of a service shows its type."""
 
 import json
-import socket
-from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack.tasks.openstack import http_probe
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, identify_service, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.swift.proxy import enabled_unit
 from nornir_stack.tasks.system.restart_if_stale import started_before_change
@@ -99,16 +96,3 @@ def test_a_unit_that_began_before_its_file_is_stale(said: str, stale: bool) -> N
 def test_a_disabled_proxy_does_not_count(said: str, unit: str) -> None:
     """An installed but disabled proxy does not count."""
     assert enabled_unit(said) == unit
-
-
-def test_an_answer_that_stalls_leaves_no_open_socket(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The error keeps the response alive, and an open response keeps its socket open."""
-    monkeypatch.setattr("nornir_stack.tasks.system.http_request._TIMEOUT", 0.05)
-    client, server = socket.socketpair()
-    node = Mock()
-    node.connection.open_socket.return_value = client
-    with server:
-        server.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf")
-        with pytest.raises(TimeoutError) as _kept:
-            http_probe._request(node, Mock(scheme="http", host="api", port=80), "/")
-        assert client.fileno() == -1
