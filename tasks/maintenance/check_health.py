@@ -9,12 +9,13 @@ from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, h
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.maintenance.archives.status import expected_backups
-from nornir_stack.tasks.maintenance.health.check import HealthProblem, Readings
+from nornir_stack.tasks.maintenance.health.check import Readings
 from nornir_stack.tasks.maintenance.health.collect import find_problems, make_sample, read_health
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import append_sample
 from nornir_stack.tasks.maintenance.settings import Care
 from nornir_stack.tasks.system.textfile import write_textfile
+from nornir_stack.tasks.system.upkeep import HealthProblem
 from nornir_stack.text import advised_chain, shorten_list
 
 METRICS_FILE = "maintenance.prom"

@@ -39,7 +39,6 @@ from nornir_stack.tasks.maintenance.patch_plan import (
 )
 from nornir_stack.tasks.maintenance.patch_steps import patch_host
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of, redundant_machines
 from nornir_stack.tasks.maintenance.resume import end_outage
 from nornir_stack.tasks.maintenance.upgrade_host import (
     refresh_package_lists,
@@ -50,7 +49,8 @@ from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE
-from nornir_stack.tasks.vm.settings import VMS
+from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines
+from nornir_stack.tasks.vm.settings import VMS, machine_of
 from nornir_stack.text import did_you_mean, shorten_list
 
 

@@ -19,6 +19,7 @@ from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.planning.health import join_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.steps.rolling import drain_stage, return_to_service, safe_to_stop
+from nornir_stack.tasks.galera.steps.shutdown import stop_member
 from nornir_stack.tasks.loadbalancer.deploy import FAILOVER_SECONDS
 from nornir_stack.tasks.loadbalancer.keepalived import (
     failover_problems,
@@ -28,7 +29,6 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.maintenance.patch_plan import takeover_blockers
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
-from nornir_stack.tasks.maintenance.power import stop_member
 from nornir_stack.tasks.maintenance.upgrade_host import (
     reboot_host,
     set_keepalived,

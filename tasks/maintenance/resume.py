@@ -5,26 +5,26 @@ from functools import partial
 
 from nornir_stack import Chain, Check, OpenStackClient, Run, Selector, Survey, bind, chain, hosts, shell_hosts
 from nornir_stack.tasks.ceph.parts.health import service_problems as ceph_problems
+from nornir_stack.tasks.ceph.parts.noout import set_noout
 from nornir_stack.tasks.ceph.parts.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.maintenance.outage.ceph_flag import set_noout
-from nornir_stack.tasks.maintenance.outage.instances import compute_problems, instance_problems, start_instances
 from nornir_stack.tasks.maintenance.outage.note import delete_note, read_note
 from nornir_stack.tasks.maintenance.outage.plan import Outage
-from nornir_stack.tasks.maintenance.outage.vms import start_vms
 from nornir_stack.tasks.maintenance.patch_steps import share_virtual_ip
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
 from nornir_stack.tasks.maintenance.power import start_services
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy
 from nornir_stack.tasks.maintenance.service_state import service_state
 from nornir_stack.tasks.maintenance.upgrade_host import wait_for_boot
 from nornir_stack.tasks.openstack.cloud import CLOUD, INSTANCES
 from nornir_stack.tasks.openstack.nova.migrate import enable_node
 from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
+from nornir_stack.tasks.openstack.upkeep.instances import compute_problems, instance_problems, start_instances
+from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
+from nornir_stack.tasks.vm.hypervisor.guests import start_vms
 
 _MACHINES = shell_hosts - INSTANCES
 _RETURN_SECONDS = 900.0  # for Ceph, and for the APIs

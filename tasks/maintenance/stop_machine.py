@@ -7,8 +7,8 @@ from nornir_stack.tasks.maintenance.outage.plan import Outage
 from nornir_stack.tasks.maintenance.outage.steps import describe_unfinished, leave_note, stop_vms
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
 from nornir_stack.tasks.maintenance.power import power_off
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy, redundant_machines, require_machine
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
+from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines, require_machine
 
 
 @chain("maintenance.stop_machine", hosts=CLOUD_HOSTS, needs=[OpenStackClient])

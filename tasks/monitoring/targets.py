@@ -2,11 +2,14 @@
 
 import json
 
+from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Survey
+from nornir_stack.tasks.monitoring.exporters import exporter_ports
 from nornir_stack.tasks.monitoring.server.prometheus_api import read_page
 from nornir_stack.tasks.monitoring.server.prometheus_config import JOB, list_targets
+from nornir_stack.tasks.monitoring.settings import MONITORING
 
 PROMETHEUS_PORT = 9090
 
@@ -38,3 +41,9 @@ def target_problems(survey: Survey[dict[str, str]]) -> list[str]:
     return survey.missing_problems() + [
         f"{host}: {target}: {state}." for host, states in survey.items() for target, state in states.items() if state != "up"
     ]
+
+
+def monitoring_ports(inventory: Inventory, host: Host) -> set[int]:
+    """Return the ports at which the exporters and Prometheus listen on a host."""
+    ports = set(exporter_ports(host).values()) if MONITORING.resolve(inventory) else set()
+    return {*ports, PROMETHEUS_PORT} if MONITORING.matches(host) else ports

@@ -6,8 +6,8 @@ from nornir_stack import Node, RefusedError, Result, Run, Secret
 from nornir_stack.secret import describe_doubt, require_no_doubt
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret, derive_password
+from nornir_stack.tasks.system.master_secret import RECORD
 
-RECORD = "/etc/nornir-stack/cloud-secret-check"
 RESTORE_MARKER = "/var/lib/nornir-stack/site-restore"  # from site.restore, until the cloud is deployed again
 _FORMAT = StoredFormat("the record of the secret")
 

@@ -11,11 +11,11 @@ from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
 from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
 from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
-from nornir_stack.tasks.maintenance.redundancy import is_one_spare_machine, machine_of
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
+from nornir_stack.tasks.openstack.upkeep.redundancy import is_one_spare_machine
 from nornir_stack.tasks.site.backups.catalog import (
     MANIFEST,
     SEAL,
@@ -53,7 +53,7 @@ from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, FAILED_CHECK, failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, LastBackup, format_record
-from nornir_stack.tasks.vm.settings import HYPERVISORS
+from nornir_stack.tasks.vm.settings import HYPERVISORS, machine_of
 from nornir_stack.text import join_words, shorten_list
 
 _NETWORK_FILE_SYSTEMS = frozenset({"nfs", "cifs", "smb2"})  # as `stat -f` calls them

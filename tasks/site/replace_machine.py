@@ -5,11 +5,9 @@ from functools import partial
 from nornir.core.inventory import Inventory
 
 from nornir_stack import Chain, Check, DeviceClient, LibvirtClient, OpenStackClient, Run, UsageError, bind, chain, hosts
+from nornir_stack.tasks.ceph.parts.noout import has_noout
 from nornir_stack.tasks.ceph.replace import replace_host
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
-from nornir_stack.tasks.maintenance.outage.ceph_flag import has_noout
-from nornir_stack.tasks.maintenance.outage.instances import instance_problems, reboot_failed_instances
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of, redundant_machines, require_machine
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.nova.identity import describe_stranded, restore_identity, was_reinstalled
 from nornir_stack.tasks.openstack.nova.node_rules import enable_blockers, require_compute_nodes
@@ -17,8 +15,11 @@ from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, join_name
 from nornir_stack.tasks.openstack.nova.nodes import add_node
 from nornir_stack.tasks.openstack.systems import read_system
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
+from nornir_stack.tasks.openstack.upkeep.instances import instance_problems, reboot_failed_instances
+from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines, require_machine
 from nornir_stack.tasks.site.deploy_cloud import SITE_HOSTS, check_site, deploy_services, deploy_storage
 from nornir_stack.tasks.vm.hypervisor.cloud_machines import deploy_machines
+from nornir_stack.tasks.vm.settings import machine_of
 
 
 @chain("site.replace_machine", hosts=SITE_HOSTS, needs=[DeviceClient, LibvirtClient, OpenStackClient])

@@ -7,13 +7,13 @@ from nornir.core.task import Task
 from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Result, Run, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
 from nornir_stack.tasks.galera.restore import restore_cluster
-from nornir_stack.tasks.maintenance.outage.instances import reboot_failed_instances
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_pools, ceph_users
 from nornir_stack.tasks.openstack.deployment.ovn_sync import forget_old_databases
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.openstack.nova.identity import restore_identity
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, get_topology
+from nornir_stack.tasks.openstack.upkeep.instances import reboot_failed_instances
 from nornir_stack.tasks.site.backups.catalog import DATABASES, DISK, FILES, Backup, Manifest, choose_backup, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
 from nornir_stack.tasks.site.backups.files import OLD_SYSTEM, fetch_databases, restore_files

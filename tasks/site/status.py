@@ -8,9 +8,15 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, Result, Run, Selector, Survey, UsageError, bind, chain, hosts
-from nornir_stack.tasks.maintenance.cloud_parts import describe_cloud, format_parts
 from nornir_stack.tasks.maintenance.outage.note import read_note
-from nornir_stack.tasks.maintenance.redundancy import (
+from nornir_stack.tasks.monitoring.settings import MONITORING
+from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
+from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
+from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
+from nornir_stack.tasks.openstack.upkeep.cloud_parts import describe_cloud, format_parts
+from nornir_stack.tasks.openstack.upkeep.redundancy import (
     DATABASE,
     HostParts,
     host_parts,
@@ -18,12 +24,6 @@ from nornir_stack.tasks.maintenance.redundancy import (
     list_parts,
     redundancy_problems,
 )
-from nornir_stack.tasks.monitoring.settings import MONITORING
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
-from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
 from nornir_stack.tasks.site.machines.public_address import public_address_problems, reaches_public_address, select_neighbours
 from nornir_stack.tasks.system.textfile import write_textfile
 from nornir_stack.text import shorten_list

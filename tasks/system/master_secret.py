@@ -11,6 +11,7 @@ import secrets
 from nornir_stack import Secret, UsageError
 from nornir_stack.stored_formats import StoredFormat
 
+RECORD = "/etc/nornir-stack/cloud-secret-check"  # on each controller that the library has deployed: a fingerprint of the secret
 _FORMAT = StoredFormat("the secret")  # format 1 has no line with a version, because people copy the secret
 _FIRST = "+first="
 # Users see values that are derived from the secret, such as the key of the CA. So they can test guesses as fast as they like.

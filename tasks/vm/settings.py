@@ -275,3 +275,9 @@ def _collision_problems(mine: Mapping[str, VmSettings]) -> Iterator[SettingsProb
             if (other := disks.setdefault((vm.hypervisor, volume), name)) != name:
                 text = f"the disk {disk} would be {volume}, and so is a disk of {other}: choose another name"
                 yield SettingsProblem(name, "hypervisor", text)
+
+
+def machine_of(inventory: Inventory, name: str) -> str:
+    """Return the hypervisor of a VM. Any other host is its own machine."""
+    host = inventory.hosts[name]
+    return settings_of(host, VmSettings).hypervisor if VMS.matches(host) else name

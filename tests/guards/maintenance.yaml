@@ -51,16 +51,16 @@ dangerous:
     danger: Remembers what was stopped, and installs a unit that runs at boot.
     tests:
       - tests/unit/maintenance/test_outage.py
-  tasks/maintenance/outage/instances.py:
+  tasks/openstack/upkeep/instances.py:
     danger: Stops instances.
     tests:
       - tests/unit/maintenance/test_outage.py
       - tests/unit/site/test_replace_machine.py
-  tasks/maintenance/outage/vms.py:
+  tasks/vm/hypervisor/guests.py:
     danger: Shuts down VMs.
     tests:
       - tests/unit/maintenance/test_outage.py
-  tasks/maintenance/outage/ceph_flag.py:
+  tasks/ceph/parts/noout.py:
     danger: Keeps Ceph from replacing a lost OSD.
     tests:
       - tests/unit/maintenance/test_outage.py
@@ -75,7 +75,13 @@ dangerous:
       - tests/unit/maintenance/test_outage.py
       - tests/unit/maintenance/test_patch_guards.py
   tasks/maintenance/power.py:
-    danger: Stops all services and the database cluster, and switches hosts off.
+    danger: Stops all services, and switches hosts off.
+    tests:
+      - tests/unit/maintenance/test_power_guards.py
+      - tests/unit/maintenance/test_power.py
+      - tests/unit/maintenance/test_outage.py
+  tasks/galera/steps/shutdown.py:
+    danger: Stops the database cluster.
     tests:
       - tests/unit/maintenance/test_power_guards.py
       - tests/unit/maintenance/test_power.py
@@ -87,7 +93,7 @@ dangerous:
     danger: Lists the services that a shutdown stops, and remembers them.
     tests:
       - tests/unit/maintenance/test_power_guards.py
-  tasks/maintenance/purge.py:
+  tasks/openstack/upkeep/purge.py:
     danger: Deletes rows of the databases of OpenStack.
     tests:
       - tests/unit/maintenance/test_purge_guards.py

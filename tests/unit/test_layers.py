@@ -80,6 +80,8 @@ TASKS = (
 )
 OPENSTACK = (
     *(
+        "audit",
+        "upkeep",
         "verification",
         "renew_certificates",
         "deploy",

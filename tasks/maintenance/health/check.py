@@ -2,12 +2,11 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal, cast
+from typing import Any, cast
 
 from nornir_stack.tasks.maintenance.health.trends import Sample
 from nornir_stack.tasks.maintenance.settings import Care
-
-type Severity = Literal["severe", "warning"]
+from nornir_stack.tasks.system.upkeep import HealthProblem, Severity
 
 
 class Sections(dict[str, str]):
@@ -15,15 +14,6 @@ class Sections(dict[str, str]):
 
     def __missing__(self, name: str) -> str:
         return ""
-
-
-@dataclass(frozen=True)
-class HealthProblem:
-    """A problem that an operator should know. `subject` is a word or two, such as `disk /var`. `text` is a sentence."""
-
-    severity: Severity
-    subject: str
-    text: str
 
 
 @dataclass(frozen=True)

@@ -4,13 +4,14 @@ import time
 from collections.abc import Collection, Sequence
 
 from nornir_stack import Node, read_script, sh
-from nornir_stack.tasks.maintenance.health.check import Context, HealthProblem, Readings, Sections
+from nornir_stack.tasks.maintenance.health.check import Context, Readings, Sections
 from nornir_stack.tasks.maintenance.health.checks import CHECKS
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS
 from nornir_stack.tasks.maintenance.health.checks.logs import LOGS
 from nornir_stack.tasks.maintenance.health.checks.memory import MEMORY
 from nornir_stack.tasks.maintenance.health.trends import Sample
 from nornir_stack.tasks.maintenance.settings import Care
+from nornir_stack.tasks.system.upkeep import HealthProblem
 from nornir_stack.text import parse_lists
 
 PRELUDE = read_script("prelude.sh")

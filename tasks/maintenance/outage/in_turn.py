@@ -6,7 +6,6 @@ from dataclasses import replace
 from nornir_stack import Chain, Cluster, RefusedError, Run, Stage, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.maintenance.outage.instances import stop_instances
 from nornir_stack.tasks.maintenance.outage.plan import (
     Outage,
     command_blockers,
@@ -25,10 +24,8 @@ from nornir_stack.tasks.maintenance.outage.steps import (
     stop_vms_and_reboot,
     with_state_before,
 )
-from nornir_stack.tasks.maintenance.outage.vms import active_vms
 from nornir_stack.tasks.maintenance.patch_steps import release_virtual_ip, stop_for_update
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy
 from nornir_stack.tasks.maintenance.resume import left_out_blockers
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
@@ -38,6 +35,9 @@ from nornir_stack.tasks.openstack.nova.node_rules import drain_blockers, require
 from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import drain_node
 from nornir_stack.tasks.openstack.topology import COMPUTE
+from nornir_stack.tasks.openstack.upkeep.instances import stop_instances
+from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
+from nornir_stack.tasks.vm.hypervisor.guests import active_vms
 from nornir_stack.text import join_words
 
 

@@ -7,8 +7,8 @@ from nornir_stack.tasks.ceph.parts.health import service_problems as ceph_proble
 from nornir_stack.tasks.ceph.parts.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.galera.steps.shutdown import require_database_can_stop, stop_database
 from nornir_stack.tasks.maintenance.outage.in_turn import reboot_in_turn
-from nornir_stack.tasks.maintenance.outage.instances import stop_instances
 from nornir_stack.tasks.maintenance.outage.plan import (
     Outage,
     command_blockers,
@@ -26,15 +26,16 @@ from nornir_stack.tasks.maintenance.outage.steps import (
     stop_vms_and_reboot,
     with_state_before,
 )
-from nornir_stack.tasks.maintenance.outage.vms import active_vms
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
-from nornir_stack.tasks.maintenance.power import require_database_can_stop, stop_database, stop_services
-from nornir_stack.tasks.maintenance.redundancy import redundant_machines
+from nornir_stack.tasks.maintenance.power import stop_services
 from nornir_stack.tasks.maintenance.resume import left_out_blockers
 from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE
+from nornir_stack.tasks.openstack.upkeep.instances import stop_instances
+from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines
+from nornir_stack.tasks.vm.hypervisor.guests import active_vms
 from nornir_stack.text import join_words
 
 

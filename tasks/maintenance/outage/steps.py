@@ -4,14 +4,14 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from nornir_stack import Run, Survey, bind, hosts
+from nornir_stack.tasks.ceph.parts.noout import has_noout, set_noout
 from nornir_stack.tasks.ceph.settings import CEPH
-from nornir_stack.tasks.maintenance.outage.ceph_flag import has_noout, set_noout
 from nornir_stack.tasks.maintenance.outage.note import UNIT, resume_at_boot, write_note
 from nornir_stack.tasks.maintenance.outage.plan import Outage
-from nornir_stack.tasks.maintenance.outage.vms import shut_down_vms
 from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates
 from nornir_stack.tasks.maintenance.resume import end_outage
 from nornir_stack.tasks.maintenance.upgrade_host import reboot_after_exit, reboot_host
+from nornir_stack.tasks.vm.hypervisor.guests import shut_down_vms
 
 BY_HAND = "Run maintenance.shutdown, reboot {}, and run maintenance.startup."
 

@@ -8,9 +8,10 @@ from nornir_stack import Node, RefusedError, Result, read_script, settings_of, s
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.openstack.cloud import CLOUD_DB
-from nornir_stack.tasks.openstack.secret_record import RECORD, RESTORE_MARKER
+from nornir_stack.tasks.openstack.secret_record import RESTORE_MARKER
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, parse_record
+from nornir_stack.tasks.system.master_secret import RECORD
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.text import parse_lists
 

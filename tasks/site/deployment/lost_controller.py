@@ -3,9 +3,9 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, bind
-from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, get_topology
+from nornir_stack.tasks.system.master_secret import RECORD
 from nornir_stack.text import join_words
 
 

@@ -5,9 +5,8 @@ from ipaddress import ip_address
 from nornir.core.inventory import Inventory
 
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.maintenance.redundancy import machine_of
 from nornir_stack.tasks.openstack.topology import Topology
-from nornir_stack.tasks.vm.settings import HYPERVISORS
+from nornir_stack.tasks.vm.settings import HYPERVISORS, machine_of
 from nornir_stack.tasks.vm.uplinks.common_networks import (
     tied_network_blockers,
 )

@@ -13,7 +13,8 @@ import nornir_stack
 from nornir_stack import Node
 from nornir_stack.connections.port_probe_worker import try_all
 from nornir_stack.tasks.maintenance import audit
-from nornir_stack.tasks.maintenance.security import guide, readable_secrets
+from nornir_stack.tasks.maintenance.health import readable_secrets
+from nornir_stack.tasks.openstack.audit import guide
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons

@@ -12,7 +12,7 @@ from nornir_stack import Node
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.results import Report, StageReport, Status, Survey
 from nornir_stack.tasks.maintenance.check_health import HostHealth, check_health, host_health, summarize
-from nornir_stack.tasks.maintenance.health.check import HealthCheck, HealthProblem, Readings
+from nornir_stack.tasks.maintenance.health.check import HealthCheck, Readings
 from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS, BackupFiles
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES, Certificate
 from nornir_stack.tasks.maintenance.health.checks.clock import CLOCK, Clock
@@ -33,6 +33,7 @@ from nornir_stack.tasks.maintenance.health.collect import find_problems, parse_r
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import DAY, Sample
 from nornir_stack.tasks.maintenance.settings import Backup, Care
+from nornir_stack.tasks.system.upkeep import HealthProblem
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import reasons

@@ -18,20 +18,21 @@ from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
-from nornir_stack.tasks.maintenance.outage.instances import start_instances, stop_instances
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, resume_at_boot
-from nornir_stack.tasks.maintenance.outage.vms import LIST_VMS
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.patch_steps import patch_host, release_virtual_ip, share_virtual_ip, stop_for_update
 from nornir_stack.tasks.maintenance.pending_updates import pending_updates
 from nornir_stack.tasks.maintenance.power import shutdown
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of, redundant_machines
 from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.maintenance.stop_machine import stop_machine
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import drain_node
+from nornir_stack.tasks.openstack.upkeep.instances import start_instances, stop_instances
+from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines
+from nornir_stack.tasks.vm.hypervisor.guests import LIST_VMS
+from nornir_stack.tasks.vm.settings import machine_of
 from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members

@@ -19,11 +19,11 @@ from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.maintenance.outage import note
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, UNIT, UNIT_FILE
 from nornir_stack.tasks.maintenance.outage.plan import quorum_blockers
-from nornir_stack.tasks.maintenance.outage.vms import LIST_VMS
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
+from nornir_stack.tasks.vm.hypervisor.guests import LIST_VMS
 from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members

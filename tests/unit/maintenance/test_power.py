@@ -13,16 +13,9 @@ from nornir_stack.connections.shell import session
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
 from nornir_stack.selection import hosts
+from nornir_stack.tasks.galera.steps.shutdown import check_database, check_last_member, still_running_problems, stop_order
 from nornir_stack.tasks.maintenance import power
-from nornir_stack.tasks.maintenance.power import (
-    check_database,
-    check_last_member,
-    check_reachable,
-    describe_running,
-    still_running_problems,
-    stop_order,
-    wait_for_vms,
-)
+from nornir_stack.tasks.maintenance.power import check_reachable, describe_running, wait_for_vms
 from nornir_stack.tasks.maintenance.service_state import (
     ServiceState,
     format_stopped_services,

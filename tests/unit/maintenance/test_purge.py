@@ -4,7 +4,7 @@ import pytest
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.results import Survey
-from nornir_stack.tasks.maintenance.purge import (
+from nornir_stack.tasks.openstack.upkeep.purge import (
     PURGES,
     DeletedRows,
     choose_purge_hosts,

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import UsageError, bind, hosts
-from nornir_stack.tasks.maintenance.purge import purge, run_purge
+from nornir_stack.tasks.maintenance.purge import purge
+from nornir_stack.tasks.openstack.upkeep.purge import run_purge
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, _Database
 

@@ -9,9 +9,17 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import hosts, survey
-from nornir_stack.tasks.maintenance import redundancy
-from nornir_stack.tasks.maintenance.redundancy import DATABASE, GATEWAYS, MESSAGES, NETWORKS, OBJECTS, HostParts, host_parts
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, get_layout
+from nornir_stack.tasks.openstack.upkeep import redundancy
+from nornir_stack.tasks.openstack.upkeep.redundancy import (
+    DATABASE,
+    GATEWAYS,
+    MESSAGES,
+    NETWORKS,
+    OBJECTS,
+    HostParts,
+    host_parts,
+)
 from tests.unit.maintenance.models import with_drained
 from tests.unit.scripted import Reply
 from tests.unit.site.three_machines import open_cloud

@@ -16,9 +16,9 @@ from nornir_stack.execution import chain_run
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.openstack import certificates, renew_certificates
 from nornir_stack.tasks.openstack.deployment import https
-from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system import authority
+from nornir_stack.tasks.system.master_secret import RECORD
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.cloud_hosts import Units, unit_changes

@@ -14,18 +14,12 @@ from nornir_stack.tasks.ceph.parts.identity import derive_key, derive_uuid
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
-from nornir_stack.tasks.openstack.secret_record import (
-    RECORD,
-    RESTORE_MARKER,
-    check_secret,
-    record_secret,
-    refuse_doubtful_new_secret,
-)
+from nornir_stack.tasks.openstack.secret_record import RESTORE_MARKER, check_secret, record_secret, refuse_doubtful_new_secret
 from nornir_stack.tasks.openstack.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site import change_secret
-from nornir_stack.tasks.system.master_secret import derive, derive_lasting, next_secret
+from nornir_stack.tasks.system.master_secret import RECORD, derive, derive_lasting, next_secret
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.test_systems import DEBIAN_12

@@ -19,7 +19,6 @@ from nornir_stack.secret import reveal
 from nornir_stack.tasks import site
 from nornir_stack.tasks.galera.comparison.compare import Comparison, Difference
 from nornir_stack.tasks.galera.list_backups import local_backups
-from nornir_stack.tasks.openstack.secret_record import RECORD
 from nornir_stack.tasks.site.backup import silent_host_blockers, silent_host_warnings
 from nornir_stack.tasks.site.backups.catalog import parse_manifest
 from nornir_stack.tasks.site.backups.files import WORK
@@ -28,7 +27,7 @@ from nornir_stack.tasks.site.backups.store import SSH_CONFIG, get_store
 from nornir_stack.tasks.site.backups.store_access import with_login
 from nornir_stack.tasks.site.list_backups import FAILED_CHECK
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP
-from nornir_stack.tasks.system.master_secret import next_secret
+from nornir_stack.tasks.system.master_secret import RECORD, next_secret
 from tests import ROOT
 from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.openstack.test_deploy import Rings

@@ -14,9 +14,7 @@ from nornir_stack import Node, Survey, TimedOutError, UsageError, hosts
 from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.tasks import loadbalancer, monitoring, site
-from nornir_stack.tasks.maintenance.cloud_parts import Part, describe_cloud, part_problems
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE
-from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy, render_config
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
@@ -27,6 +25,8 @@ from nornir_stack.tasks.openstack.services import nova
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.openstack.upkeep.cloud_parts import Part, describe_cloud, part_problems
+from nornir_stack.tasks.openstack.upkeep.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.site.machines.growth import growth_blockers
 from nornir_stack.tasks.site.status import ApiAnswer, check_apis, status
 from nornir_stack.tasks.system.sysctl import sysctl

@@ -13,14 +13,15 @@ import pytest
 from nornir_stack import Check, Node, RefusedError, UsageError, bind, hosts
 from nornir_stack.tasks.ceph.replace import replace_host
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
-from nornir_stack.tasks.maintenance.outage import instances
-from nornir_stack.tasks.maintenance.redundancy import full_redundancy, machine_of
 from nornir_stack.tasks.openstack.nova.identity import has_identity
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes import add_node
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
+from nornir_stack.tasks.openstack.upkeep import instances
+from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
 from nornir_stack.tasks.site.replace_machine import replace_machine
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.vm.settings import machine_of
 from tests.unit.maintenance.models import note_step, note_task, stand_in
 from tests.unit.scripted import reasons
 from tests.unit.site.test_restore import step

@@ -16,11 +16,11 @@ from nornir_stack import ConnectError, Node, Secret, connections, secret
 from nornir_stack.connections import open_jump_shell, routes
 from nornir_stack.connections.routes import find_jump_hosts
 from nornir_stack.tasks.loadbalancer.keepalived_config import find_pair, render_keepalived
-from nornir_stack.tasks.maintenance.redundancy import HostParts, host_parts
-from nornir_stack.tasks.maintenance.security.reach import _INSTANCES, Position, Target, judge
 from nornir_stack.tasks.monitoring.server.prometheus_config import list_targets
+from nornir_stack.tasks.openstack.audit.reach import _INSTANCES, Position, Target, judge
 from nornir_stack.tasks.openstack.firewall.deploy import HostAddresses, desired_rules
 from nornir_stack.tasks.openstack.firewall.ports import host_ports
+from nornir_stack.tasks.openstack.upkeep.redundancy import HostParts, host_parts
 from nornir_stack.tasks.site.status import ApiAnswer, check_apis, status
 from tests import ROOT
 from tests.unit.maintenance.models import stand_in

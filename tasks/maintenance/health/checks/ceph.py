@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 from nornir_stack.tasks.ceph.parts.health import cluster_problems, cluster_warnings
 from nornir_stack.tasks.ceph.parts.state import READ_STATE, CephState, parse_state
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck
+from nornir_stack.tasks.system.upkeep import HealthProblem
 
 _HAS_MONITOR = """\
 set -- /var/lib/ceph/mon/ceph-*

@@ -4,7 +4,8 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck
+from nornir_stack.tasks.system.upkeep import HealthProblem
 
 
 @dataclass(frozen=True)

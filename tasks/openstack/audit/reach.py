@@ -11,13 +11,13 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, find_open_ports, settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.maintenance.health.check import HealthProblem
-from nornir_stack.tasks.maintenance.security.listeners import HostListeners
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
+from nornir_stack.tasks.openstack.audit.listeners import HostListeners
 from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
 from nornir_stack.tasks.system.firewall_backends.rules import Network
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES
+from nornir_stack.tasks.system.upkeep import HealthProblem
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings
 
 _INSTANCES, _THIS_MACHINE = "the network of instances", "this machine"

@@ -15,7 +15,6 @@ from nornir_stack import (
     Survey,
     UsageError,
     hosts,
-    settings_of,
 )
 from nornir_stack.tasks.ceph.parts.health import is_full, osd_problems
 from nornir_stack.tasks.ceph.parts.state import read_state
@@ -23,7 +22,6 @@ from nornir_stack.tasks.ceph.settings import count_copies
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
-from nornir_stack.tasks.maintenance.cloud_parts import Part, part_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD_DB
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.deployment.api_proxy import PROXY_UNIT
@@ -46,8 +44,9 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
     local_topology,
 )
+from nornir_stack.tasks.openstack.upkeep.cloud_parts import Part, part_problems
 from nornir_stack.tasks.system.services import list_running
-from nornir_stack.tasks.vm.settings import VMS, VmSettings
+from nornir_stack.tasks.vm.settings import machine_of
 from nornir_stack.text import join_words
 
 VIRTUAL_IPS, APIS, DATABASE, MESSAGES = "virtual IPs", "APIs", "database", "messages"
@@ -67,12 +66,6 @@ class HostParts:
     working: tuple[str, ...]
     risks: Mapping[str, str]
     silent_api: str = ""
-
-
-def machine_of(inventory: Inventory, name: str) -> str:
-    """Return the hypervisor of a VM. Any other host is its own machine."""
-    host = inventory.hosts[name]
-    return settings_of(host, VmSettings).hypervisor if VMS.matches(host) else name
 
 
 def redundant_machines(inventory: Inventory) -> set[str]:

@@ -9,11 +9,8 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, login_parameters, sh
 from nornir_stack.tasks.galera.backups import binlog_stream
-from nornir_stack.tasks.maintenance.health.check import HealthProblem
-from nornir_stack.tasks.monitoring.exporters import exporter_ports
-from nornir_stack.tasks.monitoring.settings import MONITORING
-from nornir_stack.tasks.monitoring.targets import PROMETHEUS_PORT
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, parse_address
+from nornir_stack.tasks.system.upkeep import HealthProblem
 
 _READ = "ss -Htulnp && echo ---- && ip -o address show scope global"
 _PROGRAM = re.compile(r'users:\(\("([^"]*)"')
@@ -70,7 +67,7 @@ def parse_listeners(text: str) -> HostListeners:
 def find_undeclared(inventory: Inventory, name: str, found: HostListeners, known_ports: Collection[int]) -> list[HealthProblem]:
     """Report each socket that no role of the host declares. The library's firewall does not close such a port."""
     ports = host_ports(inventory, inventory.hosts[name])
-    expected = {*known_ports, *_ports_of_other_domains(inventory, name)}
+    expected = {*known_ports, login_parameters(inventory.hosts[name], "ssh")["port"] or _SSH_PORT, binlog_stream.PORT}
     problems = []
     for listener in found.listeners:
         addresses = found.addresses_of(listener)
@@ -84,16 +81,6 @@ def find_undeclared(inventory: Inventory, name: str, found: HostListeners, known
                 remedy = "`systemctl list-sockets` names its unit. Disable that, or add the port to maintenance.known_ports."
             problems.append(HealthProblem("warning", f"port {listener.port}/{listener.protocol}", f"{where} {remedy}"))
     return problems
-
-
-def _ports_of_other_domains(inventory: Inventory, name: str) -> set[int]:
-    host = inventory.hosts[name]
-    ports = {login_parameters(host, "ssh")["port"] or _SSH_PORT, binlog_stream.PORT}
-    if MONITORING.resolve(inventory):
-        ports |= set(exporter_ports(host).values())
-    if MONITORING.matches(host):
-        ports.add(PROMETHEUS_PORT)
-    return ports
 
 
 def _belongs_to_system(listener: Listener) -> bool:

@@ -5,7 +5,7 @@ import shlex
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
-from nornir_stack.tasks.maintenance.health.check import HealthProblem
+from nornir_stack.tasks.system.upkeep import HealthProblem
 
 _SEARCH = read_script("readable_secrets.sh")
 _SECONDS = 300.0

@@ -1,0 +1,63 @@
+"""Audit a cloud: its ports, and the checklist of the Security Guide."""
+
+from collections.abc import Callable, Collection, Sequence
+
+from nornir.core.inventory import Host, Inventory
+
+from nornir_stack import Run, bind, hosts
+from nornir_stack.settings import raw_settings
+from nornir_stack.tasks.openstack.audit import guide, reach
+from nornir_stack.tasks.openstack.audit.listeners import find_undeclared, read_listeners
+from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
+from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
+from nornir_stack.tasks.openstack.topology import CONTROLLER, controller_settings
+from nornir_stack.tasks.system.upkeep import Findings, unchecked_hosts
+from nornir_stack.text import join_words
+
+
+def audit_cloud(run: Run, findings: Findings, known_ports: Callable[[Host], Collection[int]]) -> list[str]:
+    """Add the findings about a cloud, and return what was tried. `known_ports` are those of programs outside the cloud."""
+    if not _has_own_cloud(run.inventory):
+        return []
+    return [_audit_ports(run, findings, known_ports), _audit_settings(run, findings)]
+
+
+def _has_own_cloud(inventory: Inventory) -> bool:
+    """Tell whether `openstack.deploy` builds the cloud. The ports of another one are not declared."""
+    controllers = [inventory.hosts[name] for name in CONTROLLER.resolve(inventory)]
+    return controller_settings(inventory).secret is not None and not any(
+        raw_settings(host, PackstackSettings) for host in controllers
+    )
+
+
+def _audit_ports(run: Run, findings: Findings, known_ports: Callable[[Host], Collection[int]]) -> str:
+    """Add the findings about ports, and return what was tried."""
+    inventory = run.inventory
+    listeners = run.read(read_listeners, CLOUD_HOSTS, name="ports", allow_missing=True)
+    findings += unchecked_hosts(listeners.missing)
+    for name, found in listeners.items():
+        known = known_ports(inventory.hosts[name])
+        findings += [(name, problem) for problem in find_undeclared(inventory, name, found, known)]
+
+    positions = reach.plan_positions(inventory, dict(listeners))
+    attempts = 0
+    for position in positions:
+        results = run.read(
+            bind(reach.connect, position=position), hosts(position.host), name=f"from {position.title}", allow_missing=True
+        )
+        findings += unchecked_hosts(results.missing)
+        for connections in results.values():
+            findings += reach.judge(inventory, position, connections)
+            attempts += len(position.targets)
+    titles: Sequence[str] = list(dict.fromkeys(position.title for position in positions))
+    return f"Tried {attempts} connections from {join_words(titles)}." if titles else "No other host could try the ports."
+
+
+def _audit_settings(run: Run, findings: Findings) -> str:
+    """Add the findings of the Security Guide, and return its score."""
+    controllers = run.read(guide.run_checklist, CONTROLLER, name="Security Guide", allow_missing=True)
+    findings += unchecked_hosts(controllers.missing)
+    for name, outcomes in controllers.items():
+        findings += [(name, problem) for problem in guide.find_problems(outcomes)]
+        return guide.describe_score(outcomes)
+    return "The checks of the Security Guide did not run."
