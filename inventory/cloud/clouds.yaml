@@ -1,10 +1,11 @@
-# For openstacksdk, and for `openstack --os-cloud lab`, which asks for the password.
+# How nornir-stack reaches the cloud. `site.deploy_cloud` writes a file for users: access/clouds.yaml.
 clouds:
   lab:
     region_name: RegionOne
-    interface: internal # the private network. The public endpoints use HTTPS
+    interface: internal
+    cacert: inventory/cloud/access/ca.pem # the first run writes it
     auth:
-      auth_url: http://10.77.30.11:5000/v3
+      auth_url: https://services.lab.internal:5000/v3
       username: admin
       project_name: admin
       user_domain_name: Default

@@ -1,9 +1,16 @@
 # A small cloud on this machine (docs/how-to/openstack.md):
 #   nornir-stack lab up -i inventory/cloud
-#   nornir-stack run openstack.deploy -i inventory/cloud
+#   nornir-stack run site.deploy_cloud -i inventory/cloud
 c1:
   hostname: 10.77.30.11
-  groups: [controller]
+  groups: [controller, db, loadbalancer]
+  data:
+    loadbalancer: # two free addresses: one for the services, and one for users
+      virtual_address: 10.77.30.10
+      name: services.lab.internal # also in clouds.yaml. It cannot change after the first run
+      public: {name: lab.internal, address: 10.77.30.20}
+      listeners:
+        writes: {port: 3306, mode: single-writer}
 
 n1: # a host can have several roles. Add hosts to spread them
   hostname: 10.77.30.12

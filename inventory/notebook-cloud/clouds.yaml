@@ -1,10 +1,11 @@
-# For openstacksdk, and for `openstack --os-cloud cloud1`, which asks for the password.
+# How nornir-stack reaches the cloud. `site.deploy_cloud` writes a file for users: access/clouds.yaml.
 clouds:
   cloud1:
     region_name: RegionOne
-    interface: internal # the private network. The public endpoints use HTTPS
+    interface: internal
+    cacert: inventory/notebook-cloud/access/ca.pem # the first run writes it
     auth:
-      auth_url: http://172.16.99.11:5000/v3
+      auth_url: https://services.cloud1.internal:5000/v3
       username: admin
       project_name: admin
       user_domain_name: Default

@@ -12,13 +12,13 @@ data:
       cidr: 172.16.99.0/24
     main: # the instances of the project main
       cidr: 10.1.0.0/24
-    public: # floating IPs
+    public: # the public virtual IP and floating IPs
       cidr: 203.0.113.8/29
       kind: public
       gateway: 203.0.113.9
       bridge: br-ex
       floating:
-        - {first: 203.0.113.10, last: 203.0.113.14}
+        - {first: 203.0.113.11, last: 203.0.113.14}
 
   openstack:
     secret: !secret file:~/.config/notebook-cloud/master # all passwords of services are derived from it. Keep it safe
@@ -27,3 +27,7 @@ data:
     network_driver: ovn # or openvswitch, with Neutron's agents. It cannot change after the first run
     #balancer_driver: ovn # load balancers for instances (Octavia)
     workers: 2 # processes of each API
+
+  galera: # the databases of the services
+    cluster_name: openstack
+    buffer_pool_size: 512M

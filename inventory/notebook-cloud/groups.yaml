@@ -2,6 +2,8 @@
 hypervisor: {}
 compute: {}
 controller: {}
+db: {}
+loadbalancer: {}
 network: {}
 storage: {}
 cloud: {}

@@ -1,5 +1,5 @@
 # The layout of the operators' notebook: three VMs run the services, volumes are on LVM, and instances have local disks.
-# It can get more compute nodes, but it never becomes redundant (docs/how-to/notebook-cloud.md). For a cloud that may grow, use
+# It can get more compute nodes, but no more controllers (docs/how-to/notebook-cloud.md). For a cloud that may grow, use
 # `nornir-stack init DIR --cloud`.
 
 host1: # the machine, under its own host name
@@ -15,6 +15,7 @@ host1: # the machine, under its own host name
         control: {mode: nat, bridge: br-control, address: 192.168.10.1}
         data: {bridge: br-data, address: 172.16.99.1}
         public: {mode: route, bridge: br-public, address: 203.0.113.9}
+        users: {mode: bridge, bridge: br-public, network: public} # a second way into that network, for the public virtual IP
       pools:
         default: {path: /var/lib/libvirt/images}
       images:
@@ -25,12 +26,19 @@ host1: # the machine, under its own host name
 
 controller1: # the APIs, the dashboard and the databases
   hostname: 192.168.10.11
-  groups: [vm, controller]
+  groups: [vm, controller, db, loadbalancer]
   data:
     openstack: {address: 172.16.99.11}
+    galera: {address: 172.16.99.11}
     vm:
       memory: 6G
-      networks: {control: 192.168.10.11, data: 172.16.99.11}
+      networks: {control: 192.168.10.11, data: 172.16.99.11, users: null} # its third NIC, eth2, has no address
+    loadbalancer: # users see only the name under `public`, which is in their URLs and in the certificate
+      virtual_address: 172.16.99.10
+      name: services.cloud1.internal # also in clouds.yaml. It cannot change after the first run
+      public: {name: cloud1.internal, address: 203.0.113.10, interface: eth2, gateway: 203.0.113.9}
+      listeners:
+        writes: {port: 3306, mode: single-writer}
 
 network1: # routers, DHCP and floating IPs
   hostname: 192.168.10.12
@@ -74,7 +82,7 @@ cloud1: # the API of the cloud
           nic: eth2
           cidr: 203.0.113.8/29
           gateway: 203.0.113.9
-          allocation_pool: {start: 203.0.113.10, end: 203.0.113.12} # for routers. The other addresses are for your hosts
+          allocation_pool: {start: 203.0.113.11, end: 203.0.113.12} # for routers. The other addresses are for your hosts
       projects:
         main:
           cidr: 10.1.0.0/24

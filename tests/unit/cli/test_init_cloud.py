@@ -15,10 +15,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from nornir_stack import ConnectError, role, settings_of
-from nornir_stack.cli.init.cloud_files import render
-from nornir_stack.cli.init.questions import TAKEN_NAMES, USUAL_NETWORKS, CloudMachine
-from nornir_stack.cli.init.three_machines import DataLink, Hypervisor
-from nornir_stack.cli.init.uplink import CloudUplink
+from nornir_stack.cli.init.questions import TAKEN_NAMES
 from nornir_stack.cli.main import main
 from nornir_stack.importers.machine import Machine
 from nornir_stack.inventory import host_rows, load, networks_of
@@ -32,25 +29,6 @@ from tests.unit.shown_commands import join_continued_lines
 if TYPE_CHECKING:
     from pathlib import Path
 
-KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFxCyS7oTl9v6Yc6iZ7i9p0V0k1N6k0uDq7oU9m2bJ5s ops@example.net"
-EXAMPLE = CloudMachine(
-    name="cloud1",
-    host="host1",
-    address="",
-    interface="eno1",
-    networks=USUAL_NETWORKS | {"public": IPv4Network("203.0.113.8/29")},
-    memory=64,
-    disk=200,
-)
-LAN = IPv4Network("192.168.1.0/24")
-THREE_MACHINES = replace(
-    EXAMPLE,
-    address="192.168.1.21",
-    networks=USUAL_NETWORKS | {"public": LAN},
-    uplink=CloudUplink(mode="bridged", network=LAN, own=(LAN[1], *IPv4Network("192.168.1.192/27").hosts())),
-    hypervisors=tuple(Hypervisor(host=f"host{n}", address=f"192.168.1.2{n}", interface="eno1") for n in (1, 2, 3)),
-    data_link=DataLink("eno2"),
-)
 SERVER = Machine(name="host1", cpus=8, memory=64, free_space=900, kvm="works", links=("eno1", "eno2"), interface="eno1")
 PUBLIC = ("--public-addresses", "203.0.113.8/29")
 
@@ -64,21 +42,7 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Mock:
     return read
 
 
-@pytest.mark.parametrize(("name", "answers"), [("one-host-cloud", EXAMPLE), ("three-host-cloud", THREE_MACHINES)])
-def test_the_example_is_what_the_command_writes(name: str, answers: CloudMachine) -> None:
-    """Change the templates of the command, not the example."""
-    folder = ROOT / "inventory" / name
-    files = render(
-        answers,
-        folder=f"inventory/{name}",
-        secrets=f"~/.config/{name}",
-        image="/srv/images/debian-13-genericcloud-amd64.qcow2",
-        public_key=KEY,
-    )
-    assert {path.name: path.read_text() for path in folder.iterdir()} == files
-
-
-@pytest.mark.parametrize("name", ["demo-cloud", "minimal-cloud", "notebook-cloud", "one-host-cloud", "three-host-cloud"])
+@pytest.mark.parametrize("name", ["cloud", "demo-cloud", "notebook-cloud"])
 def test_the_examples_have_no_problems(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     """`nornir-stack inventory check` accepts them without a warning."""
     assert main(["inventory", "check", "-i", str(ROOT / "inventory" / name)]) == 0

@@ -14,6 +14,7 @@ from nornir_stack.inventory.json_schema import schema_text
 from nornir_stack.inventory.yaml_source import read_source
 from nornir_stack.secret import Secret
 from tests import CASES_DIR, ROOT
+from tests.unit.cli.clouds import ONE_MACHINE, THREE_MACHINES, write_cloud
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -52,9 +53,14 @@ def read(folder: Path) -> dict[str, Any]:
     return {file: read_source(folder / f"{file}.yaml").data for file in FILES if (folder / f"{file}.yaml").exists()}
 
 
-@pytest.fixture(params=["inventory", "inventory/cloud", "inventory/one-host-cloud", "inventory/three-host-cloud", "template"])
-def example(request: pytest.FixtureRequest, all_options: Path) -> dict[str, Any]:
-    """Read an example inventory. The template of `nornir-stack init` has all its options."""
+@pytest.fixture(
+    params=["inventory", "inventory/cloud", "inventory/notebook-cloud", "one machine", "three machines", "template"]
+)
+def example(request: pytest.FixtureRequest, all_options: Path, tmp_path_factory) -> dict[str, Any]:
+    """Read an example inventory, or one that `nornir-stack init` writes. The template has all its options."""
+    clouds = {"one machine": ONE_MACHINE, "three machines": THREE_MACHINES}
+    if request.param in clouds:
+        return read(write_cloud(tmp_path_factory.mktemp("cloud"), clouds[request.param]))
     return read(all_options if request.param == "template" else ROOT / request.param)
 
 

@@ -285,7 +285,7 @@ def test_another_secret_saves_nothing(new_cloud: NewCloud) -> None:
 
 
 def test_a_cloud_without_ceph_is_refused() -> None:
-    with nornir_stack.open(ROOT / "inventory/minimal-cloud") as nr, pytest.raises(UsageError, match=r"maintenance\.backup"):
+    with nornir_stack.open(ROOT / "inventory/cloud") as nr, pytest.raises(UsageError, match=r"maintenance\.backup"):
         site.backup().run(nr, dry_run=True)
 
 

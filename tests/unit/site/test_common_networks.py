@@ -11,7 +11,7 @@ from nornir_stack import chain
 from nornir_stack.cli.init.cloud_files import create_secrets, render
 from nornir_stack.tasks.vm.hypervisor import cloud_machines
 from nornir_stack.tasks.vm.settings import HYPERVISORS
-from tests.unit.cli.test_init_cloud import THREE_MACHINES
+from tests.unit.cli.clouds import THREE_MACHINES
 from tests.unit.maintenance.models import note_task
 from tests.unit.scripted import reasons
 

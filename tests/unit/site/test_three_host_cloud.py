@@ -1,4 +1,4 @@
-"""Who reaches whom in `inventory/three-host-cloud`. The proof `cloud-with-vms` runs such a cloud."""
+"""Who reaches whom in the cloud that `init` writes for three machines. The proof `cloud-with-vms` runs such a cloud."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from nornir_stack.tasks.openstack.firewall.deploy import HostAddresses, desired_
 from nornir_stack.tasks.openstack.firewall.ports import host_ports
 from nornir_stack.tasks.openstack.upkeep.redundancy import HostParts, host_parts
 from nornir_stack.tasks.site.status import ApiAnswer, check_apis, status
-from tests import ROOT
+from tests.unit.cli.clouds import THREE_MACHINES, write_cloud
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import lose_answer, reasons
 from tests.unit.site.test_growth import ALL_PARTS
@@ -37,11 +37,11 @@ API = ("172.16.99.10", 5000)
 
 
 @pytest.fixture
-def nr(monkeypatch: pytest.MonkeyPatch) -> Nornir:
+def nr(monkeypatch: pytest.MonkeyPatch, tmp_path_factory) -> Nornir:
     """Open the inventory on a fourth computer in the LAN."""
     monkeypatch.setattr(routes, "_own_address", lambda _: IPv4Address("192.168.1.50"))
     monkeypatch.setitem(secret._RESOLVERS, "file", lambda _: "kq3Zp8Lw-Zx81kd-02mfQpw7A-vT5n")
-    return nornir_stack.open(ROOT / "inventory/three-host-cloud")
+    return nornir_stack.open(write_cloud(tmp_path_factory.mktemp("inventory"), THREE_MACHINES))
 
 
 @pytest.fixture

@@ -1,5 +1,0 @@
-controller: {}
-network: {}
-storage: {}
-compute: {}
-cloud: {}
