@@ -67,6 +67,13 @@ def complete_cluster(run: Run, storage: Survey[HostStorage], confirm: str) -> No
         run.conclude(describe_space(state, copies))
 
 
+def check_disks(run: Run, confirm: str) -> Survey[HostStorage]:
+    """Do what `check_hosts` does. Also refuse new disks with data, unless `confirm` is their token."""
+    storage = check_hosts(run)
+    list_disks_to_wipe(storage, confirm)
+    return storage
+
+
 def check_hosts(run: Run) -> Survey[HostStorage]:
     """Refuse hosts whose system, disks or space do not fit. Return their storage."""
     storage = run.read(host_storage, CEPH, name="disks")

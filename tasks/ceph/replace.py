@@ -7,7 +7,7 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, RefusedError, Result, Run, Selector, Survey, bind, chain, hosts, sh
-from nornir_stack.tasks.ceph.deploy import COPY_SECONDS, check_hosts, complete_cluster
+from nornir_stack.tasks.ceph.deploy import COPY_SECONDS, check_disks, check_hosts, complete_cluster
 from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
 from nornir_stack.tasks.ceph.parts.health import NO_ANSWER
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid
@@ -84,8 +84,7 @@ def replace_host(run: Run, *, host: str, confirm: str = "") -> None:
         host: The name of the lost host.
         confirm: The token that the refusal printed. Necessary if a new disk is not empty: all its data are deleted.
     """
-    storage = check_hosts(run)
-    list_disks_to_wipe(storage, confirm)
+    storage = check_disks(run, confirm)
     asked, members = _read_members(run)
     monitors = run.read(monitor_state, CEPH, name="monitors")
     monitors.require_all()

@@ -12,6 +12,7 @@ from nornir.core.task import Task
 from pymysql.cursors import Cursor
 
 from nornir_stack import (
+    Check,
     ConnectError,
     MySqlClient,
     Node,
@@ -26,7 +27,7 @@ from nornir_stack import (
 )
 from nornir_stack.tasks.galera.settings import Galera, User
 from nornir_stack.tasks.loadbalancer.haproxy_config import find_listener, list_backends
-from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
+from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer
 
 CLIENT_SECONDS = 10
 _NAMES = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_node_name', 'wsrep_node_address', 'hostname')"
@@ -208,3 +209,6 @@ def _connected_member(node: Node, target: tuple[str, int], login: User, names: d
         variables = dict(cursor.fetchall())
     address = str(variables.get("wsrep_node_address", "")).partition(":")[0]
     return names.get(address) or str(variables.get("wsrep_node_name") or variables["hostname"])
+
+
+MEMBERS_ANSWER = Check(probe_listeners, listener_problems, LOADBALANCER, timeout=10.0)

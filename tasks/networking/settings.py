@@ -70,7 +70,7 @@ def _login_problems(host: Host, settings: NetworkSettings) -> Iterator[SettingsP
 def _unlike_others(mine: Mapping[str, NetworkSettings], inventory: Inventory) -> Iterator[SettingsProblem]:
     """Warn if a host's links lack the address for logins, although another host of its groups declares its own.
 
-    A site can have a management network that no host declares. So a single host proves nothing.
+    An installation can have a management network that no host declares. So a single host proves nothing.
     """
     logins = {
         host: as_address(inventory.hosts[host].hostname) for host, settings in mine.items() if settings.declared_addresses

@@ -14,9 +14,8 @@ from nornir_stack import (
     chain,
     settings_of,
 )
-from nornir_stack.tasks.ceph.deploy import check_hosts as check_ceph_hosts
+from nornir_stack.tasks.ceph.deploy import check_disks as check_ceph_disks
 from nornir_stack.tasks.ceph.deploy import deploy as deploy_ceph
-from nornir_stack.tasks.ceph.parts.osd_plan import list_disks_to_wipe
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
@@ -101,7 +100,7 @@ def check_site(run: Run, confirm: str) -> list[str]:
     if topology.uses_iscsi:
         require_distinct_initiators(run, COMPUTE - VMS)
     if CLOUD_CEPH.resolve(inventory) and not (CLOUD_CEPH & VMS).resolve(inventory):
-        list_disks_to_wipe(check_ceph_hosts(run), confirm)
+        check_ceph_disks(run, confirm)
 
     return untried_kvm
 

@@ -5,12 +5,11 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, Result, Run, chain
+from nornir_stack import Node, Result, Run, chain
 from nornir_stack.tasks.galera.deploy import form_cluster, prepare_members
-from nornir_stack.tasks.galera.listener_probe import listener_problems, probe_listeners, read_listeners
+from nornir_stack.tasks.galera.listener_probe import MEMBERS_ANSWER, read_listeners
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.observe import read_last_member
-from nornir_stack.tasks.galera.planning.health import describe_state
+from nornir_stack.tasks.galera.member.summary import summarize_member
 from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
 from nornir_stack.tasks.loadbalancer.deploy import describe_listeners
 from nornir_stack.tasks.loadbalancer.haproxy import install_on_new_host as install_haproxy
@@ -20,8 +19,6 @@ from nornir_stack.tasks.web.deploy import WEB
 from nornir_stack.tasks.web.deploy import deploy as deploy_web
 from nornir_stack.tasks.web.page import last_page
 from nornir_stack.tasks.web.server.apache import install_on_new_host as install_apache
-
-_PROBE_SECONDS = 10.0
 
 
 @chain("site.deploy_database", hosts=DB | LOADBALANCER | WEB)
@@ -34,8 +31,7 @@ def deploy_database(run: Run, *, lost: Sequence[str] = ()) -> None:
     require_vrrp_secrets(run.inventory)
     run.include(_deploy_galera(lost=lost))
     run.include(deploy_loadbalancer())
-    members_answer = Check(probe_listeners, listener_problems, LOADBALANCER, timeout=_PROBE_SECONDS)
-    run.stage("listeners", [], LOADBALANCER, after=members_answer)
+    run.stage("listeners", [], LOADBALANCER, after=MEMBERS_ANSWER)
     run.include(deploy_web())
     # One host at a time. Two clients of a round robin take each other's turns, so neither would see all members.
     run.stage("summary", [show_summary], DB | LOADBALANCER | WEB, serial=1)
@@ -69,9 +65,7 @@ def show_summary(task: Task) -> Result[str]:
     node = Node(task)
     host = task.host
     if host.has_parent_group("db"):
-        member = read_last_member(node)
-        synced = member.wsrep if member.synced else None
-        text = f"Synced, cluster size {synced.size}" if synced else describe_state(host.name, member)
+        text = summarize_member(node)
     elif host.has_parent_group("loadbalancer"):
         text = "; ".join(f"{probe.listener}: {_answers(probe.answered)}" for probe in read_listeners(task))
     else:

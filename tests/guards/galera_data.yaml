@@ -128,9 +128,9 @@ dangerous:
     danger: Inserts a stage into the chain of galera.deploy, which bootstraps.
     tests: [tests/unit/test_deploy_database.py, tests/unit/site/test_growth.py]
     survivors:
-      "deploy_database: no step: run.stage('listeners', [], LOADBALANCER, after=members_answer)":
+      "deploy_database: no step: run.stage('listeners', [], LOADBALANCER, after=MEMBERS_ANSWER)":
         The stage changes nothing. It reports a listener that does not reach all members, as the last check of web.deploy does.
-      "deploy_database: no argument: after=members_answer":
+      "deploy_database: no argument: after=MEMBERS_ANSWER":
         This is the check of the stage 'listeners'. Only the test page follows, and web.deploy checks that all members answer.
       "deploy_database: no step: run.stage('summary', [show_summary], DB | LOADBALANCER | WEB, serial=1)":
         The last stage only reads, for the report.

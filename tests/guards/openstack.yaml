@@ -272,7 +272,6 @@ dangerous:
     tests: [tests/unit/openstack/test_cloud_shape.py]
 harmless:
   tasks/openstack/deployment/standby.py: Only writes a script and a drop-in of its own.
-  tasks/openstack/ssh_keys.py: Only writes a key that is derived from a secret.
   tasks/site/backups/files.py: Only deletes its own copies, and unpacks files on the hosts that restore.py has chosen.
   tasks/site/backups/host_state.py: Only writes the marker of a restore.
   tasks/site/backups/store.py: Only runs the scripts of other modules.

@@ -97,6 +97,7 @@ dangerous:
     danger: Replaces and removes lines of any file.
     tests: [tests/unit/file_tasks/test_text_files.py]
 harmless:
+  tasks/system/derived_ssh_keys.py: Only writes a key that is derived from a secret.
   tasks/system/package_file.py: Only passes a transaction to the code of `system.packages`, which has the guards.
   tasks/system/textfile.py: Only writes its own file of metrics.
   tasks/system/automatic_updates.py: Only writes its own files, and adds names to the excludes of dnf.

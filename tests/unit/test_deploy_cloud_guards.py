@@ -187,8 +187,7 @@ def test_ceph_comes_before_the_services(scripted: Script, monkeypatch: pytest.Mo
     secret = Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9")
     site.nr.inventory.hosts["ctl"].data["ceph"] = {"address": "10.0.0.5", "secret": secret, "file_size": "20G"}
     site["ctl"].answer("read the free space", f"space 1 100 200 {1 << 30}")
-    monkeypatch.setattr(parts, "check_ceph_hosts", lambda _: {})
-    monkeypatch.setattr(parts, "list_disks_to_wipe", lambda *_: {})
+    monkeypatch.setattr(parts, "check_ceph_disks", lambda *_: {})
     monkeypatch.setattr(parts, "deploy_ceph", lambda confirm: part(f"deploy_ceph {confirm}"))
     site.run(deploy_cloud(confirm="token"))
     assert site.changes == [SERVICES[0], "cloud1: deploy_ceph token", SERVICES[1]]

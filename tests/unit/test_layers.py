@@ -100,7 +100,7 @@ OPENSTACK = (
         "neutron",
         "swift",
     ),
-    *("keystone", "service_probe", "http_probe", "config", "certificates", "permissions", "secret_record", "ssh_keys"),
+    *("keystone", "service_probe", "http_probe", "config", "certificates", "permissions", "secret_record"),
     *("turns", "systems", "topology", "services", "cloud", "settings"),
 )
 # Modules that tasks may import, in addition to the names of the package itself.

@@ -10,11 +10,10 @@ from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
 from nornir_stack import RefusedError, settings_of, shell_hosts
-from nornir_stack.inventory import Network, addresses_of, networks_of
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.monitoring.exporters import exporter_ports
 from nornir_stack.tasks.monitoring.settings import MONITORING
-from nornir_stack.tasks.vm.settings import VmSettings, contains, hidden_networks
+from nornir_stack.tasks.vm.guest.addresses import address_for_clients
 from nornir_stack.text import url_host
 
 FOLDER = "/etc/prometheus/nornir-stack"
@@ -90,7 +89,7 @@ def _by_hand(path: str, key: str, lines: tuple[str, ...]) -> str:
 def list_targets(inventory: Inventory) -> dict[str, dict[str, str]]:
     """Return what Prometheus asks: the labels of each exporter by its address. Hosts that the inventory skips are left out."""
     return {
-        f"{url_host(_address_for_monitors(inventory, host))}:{port}": {
+        f"{url_host(address_for_clients(inventory, host, MONITORING))}:{port}": {
             "host": host.name,
             "exporter": exporter,
             **_cluster(host, exporter),
@@ -99,27 +98,6 @@ def list_targets(inventory: Inventory) -> dict[str, dict[str, str]]:
         if shell_hosts.matches(host) and not host.get("skip")
         for exporter, port in exporter_ports(host).items()
     }
-
-
-def _address_for_monitors(inventory: Inventory, host: Host) -> str:
-    """Return the hostname. If that of a VM ends at its hypervisor, prefer a network that the VM shares with all monitoring hosts."""
-    hostname = host.hostname or host.name
-    if not host.has_parent_group("vm"):
-        return hostname
-    vm = settings_of(host, VmSettings)
-    hidden = hidden_networks(inventory.hosts[vm.hypervisor])
-    if not any(contains(cidr, hostname) for cidr in hidden.values()):
-        return hostname
-    monitors = [inventory.hosts[name] for name in MONITORING.resolve(inventory)]
-    for name, network in networks_of(inventory.defaults).items():
-        address = vm.networks.get(name)
-        if address and name not in hidden and all(_is_in(network, monitor) for monitor in monitors):
-            return str(address)
-    return hostname
-
-
-def _is_in(network: Network, host: Host) -> bool:
-    return any(address in network.cidr for address in addresses_of(host))
 
 
 def render_targets(targets: Mapping[str, Mapping[str, str]]) -> str:

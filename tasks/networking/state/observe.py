@@ -99,6 +99,13 @@ class NetworkState:
     def link_names(self) -> list[str]:
         return list(self.links)
 
+    def links_with(self, address: AnyAddress) -> list[str]:
+        """Return the names of the links that have an address."""
+        names = []
+        for name, link in self.links.items():
+            names += [name for held in (*link.addresses, *link.dynamic) if held.ip == address]
+        return names
+
 
 def read_network(node: Node) -> NetworkState:
     """Read the network of a host with one command."""

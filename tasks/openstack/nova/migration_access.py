@@ -10,8 +10,8 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.services.nova import MIGRATION_PORT
-from nornir_stack.tasks.openstack.ssh_keys import write_private_key
 from nornir_stack.tasks.openstack.topology import COMPUTE, address_of, get_topology
+from nornir_stack.tasks.system.derived_ssh_keys import write_private_key
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.templates import render

@@ -2,14 +2,14 @@
 
 from ipaddress import ip_interface
 
-from nornir.core.inventory import Host
+from nornir.core.inventory import Host, Inventory
 
-from nornir_stack import settings_of
-from nornir_stack.inventory import networks_of
+from nornir_stack import Selector, settings_of
+from nornir_stack.inventory import Network, addresses_of, networks_of
 from nornir_stack.tasks.networking.planning.dns import DnsConfig
 from nornir_stack.tasks.vm.guest.naming import mac_of
 from nornir_stack.tasks.vm.guest.seed_disk import GuestNic
-from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
+from nornir_stack.tasks.vm.settings import VMS, HypervisorSettings, VmSettings, contains, hidden_networks
 
 
 def nics_of(host: Host, vm: VmSettings, hypervisor: Host) -> list[GuestNic]:
@@ -39,3 +39,24 @@ def declared_dns(host: Host, vm: VmSettings, hypervisor: Host) -> DnsConfig:
     servers = vm.name_servers or [server for network in networks for server in network.name_servers]
     search = vm.search_domains or [domain for network in networks for domain in network.search_domains]
     return DnsConfig(tuple(dict.fromkeys(map(str, servers))), tuple(dict.fromkeys(search)))
+
+
+def address_for_clients(inventory: Inventory, host: Host, clients: Selector) -> str:
+    """Return the hostname. If that of a VM ends at its hypervisor, prefer a network that the VM shares with all `clients`."""
+    hostname = host.hostname or host.name
+    if not VMS.matches(host):
+        return hostname
+    vm = settings_of(host, VmSettings)
+    hidden = hidden_networks(inventory.hosts[vm.hypervisor])
+    if not any(contains(cidr, hostname) for cidr in hidden.values()):
+        return hostname
+    others = [inventory.hosts[name] for name in clients.resolve(inventory)]
+    for name, network in networks_of(inventory.defaults).items():
+        address = vm.networks.get(name)
+        if address and name not in hidden and all(_is_in(network, other) for other in others):
+            return str(address)
+    return hostname
+
+
+def _is_in(network: Network, host: Host) -> bool:
+    return any(address in network.cidr for address in addresses_of(host))

@@ -7,17 +7,14 @@ from itertools import islice
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, bind, read_script, settings_of, sh
+from nornir_stack import Node, Result, Run, bind, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.networking.link_settings import AnyAddress, Link
-from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.planning.nic_check import nic_blockers
 from nornir_stack.tasks.networking.state.observe import NetworkState, read_network
 from nornir_stack.tasks.networking.uplink_settings import (
     Uplink,
     UplinkSettings,
-    can_join_bridge,
     list_wireless_nics,
-    with_uplink_bridges,
 )
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VirtualNetwork
 from nornir_stack.text import shorten_list
@@ -111,55 +108,16 @@ def _outside_addresses(inventory: Inventory, name: str, uplink: Uplink, virtual_
 
 def network_blockers(host: Host, network: MachineNetwork) -> list[str]:
     """Name the uplinks that do not suit their NIC, and the new virtual networks whose addresses the machine already uses."""
-    problems = [_uplink_problem(host, uplink, network) for uplink in settings_of(host, UplinkSettings).networks.values()]
+    problems = []
     for name, virtual in settings_of(host, HypervisorSettings).networks.items():
         problems.append(_collision(host, virtual.network or name, virtual, network.state))
-    if network.state.links:
-        problems += _missing_nics(host, network.state)
     if network.taken:
         problems.append(
             f"other machines already have the public addresses {shorten_list(network.taken)}. Give the cloud free addresses,"
             " or switch these machines off."
         )
     blockers = [f"{host.name}: {problem}" for problem in problems if problem]
-    try:
-        with_uplink_bridges(host, network.state, {})
-    except RefusedError as error:
-        blockers.append(str(error))
-    return blockers
-
-
-def _uplink_problem(host: Host, uplink: Uplink, network: MachineNetwork) -> str:
-    state, name = network.state, uplink.interface
-    declared = settings_of(host, NetworkSettings).links.get(name, Link())
-    link = state.links.get(name)
-    if link is None and declared.kind != "ethernet":  # the run creates it
-        return ""
-    if link is None:
-        ways_out = dict.fromkeys(route.link for route in state.routes if route.link and not route.target.prefixlen)
-        others = shorten_list([*ways_out] or [other for other in state.links if other != "lo"])
-        return f"the interface {name} does not exist. Set 'interface' under 'uplinks' to a NIC of the machine: {others}"
-    if uplink.mode == "bridged" and (name in network.wireless or not can_join_bridge(link)):
-        return (
-            f"{name} cannot be a port of a bridge. Name a wired NIC under 'uplinks', or let `init --cloud` choose the uplink."
-        )
-    if uplink.mode != "bridged" and link.master not in {"", uplink.bridge}:
-        return f"{name} is a port of {link.master}. Set 'interface: {link.master}' under 'uplinks'."
-    for address in uplink.addresses:
-        if _links_with(address, state):
-            return f"{address} is an address of the machine itself. Remove it from the machine, or from 'uplinks'."
-    return ""
-
-
-def _missing_nics(host: Host, state: NetworkState) -> list[str]:
-    """Name the ports of declared bridges that the machine does not have. Otherwise the machines before it would change first."""
-    links = settings_of(host, NetworkSettings).links
-    problems = []
-    for bridge, link in links.items():
-        for port in link.ports:
-            if port not in state.links and links.get(port, Link()).kind == "ethernet":
-                problems.append(f"{port}, a port of {bridge}, does not exist. Check its name: ip link")
-    return problems
+    return [*nic_blockers(host, network.state, network.wireless), *blockers]
 
 
 def _collision(host: Host, name: str, virtual: VirtualNetwork, state: NetworkState) -> str:
@@ -167,7 +125,7 @@ def _collision(host: Host, name: str, virtual: VirtualNetwork, state: NetworkSta
     planned = networks_of(host.defaults).get(name)
     if planned is None or virtual.address is None:
         return ""
-    for link in _links_with(virtual.address, state):
+    for link in state.links_with(virtual.address):
         if state.links[link].kind in _BRIDGE_KINDS:
             return ""
     # A public or routed network may be a part of the LAN. The machine then passes its packets on.
@@ -181,10 +139,3 @@ def _collision(host: Host, name: str, virtual: VirtualNetwork, state: NetworkSta
                 " addresses in the inventory. `init --cloud` chooses free ones if it can read the machine."
             )
     return ""
-
-
-def _links_with(address: AnyAddress, state: NetworkState) -> list[str]:
-    names = []
-    for name, link in state.links.items():
-        names += [name for held in (*link.addresses, *link.dynamic) if held.ip == address]
-    return names
