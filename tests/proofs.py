@@ -45,6 +45,7 @@ GATE = {
     "one-machine": (
         alone("cloud-demo", "tutorial_cloud demo_cloud"),
         alone("cloud-members", "site_deploy_cloud_members cloud_security"),
+        alone("cloud-ovn", "site_deploy_cloud_ovn"),
         alone("cloud-restore", "site_restore"),
         alone("cloud-tempest", "openstack_verify"),
         alone("cloud-of-init", "site_deploy_cloud_one_machine"),
@@ -56,15 +57,12 @@ GATE = {
         alone("cloud-growth", "site_deploy_cloud_growth"),
     ),
     "notebook": (
-        alone(
-            "cloud-notebook",
-            "site_deploy_cloud_notebook site_deploy_cloud_empty_host site_deploy_cloud_ovn site_deploy_cloud_real_instance"
-            " site_deploy_cloud_three_hosts site_deploy_cloud_machines",
-        ),
-        alone(
-            "cloud-services",
-            "openstack_deploy openstack_deploy_on_galera site_deploy_database_on_instances openstack_clusters"
-            " openstack_keepalive openstack_deploy_firewall openstack_deploy_https openstack_deploy_public_site",
+        alone("cloud-notebook", "openstack_deploy"),
+        alone("cloud-nodes", "openstack_faults"),
+        alone("cloud-from-nothing", "site_deploy_cloud_empty_host site_deploy_database_on_instances"),
+        Proof(
+            "cloud-foundation",
+            on_hosts("openstack_clusters site_deploy_cloud_machines openstack_deploy_firewall openstack_keepalive"),
         ),
         alone(
             "cloud-repairs",
@@ -134,10 +132,11 @@ CAMPAIGNS = (
     Proof("killed-deploy-randomly", on_hosts("galera_deploy_killed"), (*ALL_CASES, *HALVES, "-k", "moment")),
     Proof("killed-recover", on_hosts("galera_recover_killed"), (*ALL_CASES, *HALVES)),
     alone("cloud-power-cuts", "site_deploy_cloud_faults", *ALL_CASES, "-k", "power"),
-    # A scenario of the gate on another layout: the restore and a new secret, then growth and replacement
+    # A scenario of the gate on another layout: the restore and a new secret, growth and replacement, and the way from VMs to a browser
     alone("cloud-restore-three", "site_deploy_cloud_redundant", "-k", "secret or restored"),
     alone("cloud-restore-with-vm", "site_restore_one_machine"),
     alone("cloud-with-vms", "site_deploy_cloud_with_vms"),
+    alone("cloud-notebook-with-vms", "site_deploy_cloud_notebook"),
     # Long load, and much data
     alone("cloud-load", "site_deploy_cloud_redundant", "-k", "load_alone"),
     alone("galera-large", "galera_large"),

@@ -1,15 +1,14 @@
-"""Cloud hosts for tests: Keystone and Swift, installed by a script, and their inventory."""
+"""Cloud hosts for tests, and a cloud that others installed: Keystone and Swift from a script, with plain HTTP."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
 from nornir.core.inventory import ConnectionOptions, Group, Host, ParentGroups
+from ruamel.yaml import YAML
 
 from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.secret import Secret
-from nornir_stack.tasks.openstack.deployment.https import SITE
-from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:
@@ -76,6 +75,30 @@ X
 chown -R swift:swift /etc/swift
 systemctl enable --now swift-account swift-container swift-object swift-proxy
 """
+# In a container, QEMU can use neither control groups nor its own namespaces.
+LIBVIRT = r"""
+mkdir -p /etc/libvirt
+printf '%s\n' 'security_driver = "none"' 'cgroup_controllers = [ ]' 'namespaces = [ ]' >>/etc/libvirt/qemu.conf
+"""
+# Open vSwitch in userspace sets a NIC's flags to values that it read earlier. Sometimes this undoes libvirt's "up", also on an
+# idle machine. With this file, systemd-networkd sets the NIC up again.
+TAPS = r"""
+printf '[Match]\nName=tap*\n[Link]\nActivationPolicy=always-up\n[Network]\nLinkLocalAddressing=no\nIPv6AcceptRA=no\n' \
+    >/etc/systemd/network/20-instances.network
+networkctl reload
+"""
+# Open vSwitch in userspace sends the packets of a tunnel only from one of its own bridges.
+# The image has the controller's packages too, and the unit of nova-compute would start them.
+NODE = r"""
+set -e
+systemctl mask keystone mariadb rabbitmq-server
+systemctl start openvswitch-switch
+ovs-vsctl --may-exist add-br br-data -- set bridge br-data datapath_type=netdev -- --may-exist add-port br-data data1
+cd /etc/systemd/network
+printf '[Match]\nName=br-data\n[Network]\nAddress=%s/24\n' "$1" >20-br-data.network
+printf '[Match]\nName=data1\n[Link]\nARP=no\n[Network]\nLinkLocalAddressing=no\n' >20-data1.network
+networkctl reload
+"""
 # A transaction writes a row that another one has changed since its first read.
 _RACE = r"""
 mariadb -N <<'END'
@@ -117,13 +140,19 @@ def address(lab: Lab, node: str) -> str:
 def cloud(
     lab: Lab, folder: Path, roles: Mapping[str, list[str]], data: Mapping[str, Mapping[str, Any]] | None = None
 ) -> Nornir:
-    """Return a Nornir object with the hosts by role, and with the cloud whose Keystone runs on c1.
-
-    If c1 serves HTTPS, the connection uses the public endpoints and trusts their CA, as users do.
-    """
+    """Return the inventory of a cloud that others installed. Its Keystone runs on c1."""
     nr = nornir(lab, roles, data)
-    write_clouds(lab, folder, https=lab.enter("c1", "test", "-e", SITE).returncode == 0)
-    extras = {"cloud": "trial", "clouds_file": str(folder / "clouds.yaml"), "password": Secret(literal=ADMIN)}
+    add_api(nr, folder / "clouds.yaml", f"http://{address(lab, 'c1')}:5000/v3", interface="internal")
+    return nr
+
+
+def add_api(nr: Nornir, clouds_file: Path, keystone: str, **options: str) -> None:
+    """Add the host `cloud1`, which logs in as admin, and write its clouds.yaml."""
+    domains = {"user_domain_name": "Default", "project_domain_name": "Default"}
+    auth = {"auth_url": keystone, "username": "admin", "project_name": "admin", **domains}
+    with clouds_file.open("w") as file:
+        YAML().dump({"clouds": {"trial": {"region_name": "RegionOne", **options, "auth": auth}}}, file)
+    extras = {"cloud": "trial", "clouds_file": str(clouds_file), "password": Secret(literal=ADMIN)}
     group = nr.inventory.groups.setdefault("cloud", Group("cloud"))
     nr.inventory.hosts["cloud1"] = Host(
         "cloud1",
@@ -132,22 +161,6 @@ def cloud(
         connection_options={"openstack": ConnectionOptions(None, None, None, None, None, extras)},
         defaults=nr.inventory.defaults,
     )
-    return nr
-
-
-def write_clouds(lab: Lab, folder: Path, *, https: bool) -> Path:
-    """Write clouds.yaml for the public endpoints with HTTPS, or for the internal ones."""
-    keystone, way = f"http://{address(lab, 'c1')}:5000/v3", "interface: internal"
-    if https:
-        (folder / "ca.pem").write_text(enter(lab, "c1", f"cat {AUTHORITY}"))
-        keystone, way = f"https://{address(lab, 'c1')}/identity/v3", f"cacert: {folder / 'ca.pem'}"
-    clouds = folder / "clouds.yaml"
-    clouds.write_text(
-        f"clouds:\n  trial:\n    region_name: RegionOne\n    {way}\n    auth:\n      auth_url: {keystone}\n"
-        "      username: admin\n      project_name: admin\n"
-        "      user_domain_name: Default\n      project_domain_name: Default\n"
-    )
-    return clouds
 
 
 def well(report: Report) -> Report:

@@ -288,3 +288,32 @@ def somebody_else(nr: Nornir) -> None:
         ),
     )
     added(nr)
+
+
+def booted(name: str) -> Callable[[Any], None]:
+    """Return a function that creates an instance with this name on the fake driver, unless it exists."""
+
+    def look(c: Any) -> None:
+        if c.compute.find_server(name):
+            return
+        image = c.image.find_image("empty") or c.image.create_image(
+            name="empty", disk_format="raw", container_format="bare", data=b"\0" * 1024
+        )
+        flavor = c.compute.find_flavor("small") or c.compute.create_flavor(name="small", ram=64, vcpus=1, disk=1)
+        server = c.compute.create_server(name=name, image_id=image.id, flavor_id=flavor.id, networks="none")
+        c.compute.wait_for_server(server, wait=600)
+
+    return look
+
+
+def deleted(*names: str) -> Callable[[Any], None]:
+    """Return a function that deletes these instances and waits until they are gone."""
+
+    def look(c: Any) -> None:
+        servers = [c.compute.find_server(name) for name in names]
+        for server in servers:
+            c.compute.delete_server(server)
+        for server in servers:
+            c.compute.wait_for_delete(server, wait=600)
+
+    return look

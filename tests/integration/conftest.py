@@ -15,9 +15,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from nornir.core import Nornir
 from nornir.core.configuration import Config, LoggingConfig
-from nornir.core.inventory import ConnectionOptions, Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
+from nornir.core.inventory import ConnectionOptions, Group, Groups, Host, Hosts, Inventory, ParentGroups
 
 from nornir_stack.connections.plugins import register_connections
+from nornir_stack.connections.routes import RoutedDefaults
 from nornir_stack.execution.history import list_runs
 from nornir_stack.execution.runner import StackRunner
 from nornir_stack.lab import HostSpec, Lab, LabSpec, why_unsupported
@@ -169,9 +170,9 @@ def nornir(lab: Lab, roles: Mapping[str, list[str]], data: Mapping[str, Mapping[
     register_connections()
     extras = {"known_hosts": str(lab.spec.state / "known_hosts"), "client_keys": [str(lab.spec.state / "id_ed25519")]}
     data = data or {}
-    defaults = Defaults(data=dict(data.get("defaults", {})))
+    defaults = RoutedDefaults(data=dict(data.get("defaults", {})))
     groups = Groups({role: Group(role, data=dict(data.get(role, {})), defaults=defaults) for role in roles})
-    hosts = Hosts()
+    hosts = defaults.hosts = Hosts()
     for role, names in roles.items():
         for name in names:
             address = lab.spec.host(name).address.partition("/")[0]

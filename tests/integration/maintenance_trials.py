@@ -9,7 +9,9 @@ from nornir_stack.tasks.maintenance.health.checks.namespaces import NAMESPACES
 from nornir_stack.tasks.maintenance.health.checks.rabbitmq import RABBITMQ
 from nornir_stack.tasks.openstack.keystone.fernet_keys import rotate_keys
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
-from tests.integration.cloud_lab import ADMIN, address, asked, enter, well
+from tests.integration.cloud_lab import ADMIN, asked, enter, well
+from tests.integration.cloud_site import INTERNAL_NAME, PUBLIC_NAME
+from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:
     from nornir.core import Nornir
@@ -21,8 +23,8 @@ KEYS = "cd /etc/keystone/fernet-keys && sha256sum -- * && stat -c '%a %U %n' -- 
 # A second Keystone that missed all key rotations.
 BEHIND = "install -d -m 700 -o keystone -g keystone /etc/keystone/fernet-keys && printf stale >/etc/keystone/fernet-keys/0"
 # Delete what Keystone and Horizon cached in memcached. Keystone must then decrypt each token, and Horizon's sessions expire.
-FORGET = "printf 'flush_all\\r\\nquit\\r\\n' | nc 127.0.0.1 11211"
-HOLDS = 'curl -s -o /dev/null -w "%{http_code}" -H "X-Auth-Token: $1" -H "X-Subject-Token: $1" "http://$2:5000/v3/auth/tokens"'
+FORGET = "systemctl restart memcached"
+HOLDS = 'curl -s -o /dev/null -w "%{http_code}" --cacert "$3" -H "X-Auth-Token: $1" -H "X-Subject-Token: $1" "https://$2:5000/v3/auth/tokens"'
 # Log in like a browser: with the form's CSRF token, the cookies, redirects, and the referrer that Django requires with HTTPS.
 LOGIN = r"""
 set -e
@@ -46,9 +48,9 @@ def surveyed(nr: Nornir) -> dict[str, str]:
     assert rabbit is not None
     assert rabbit.queues
     assert "event.sample" not in {queue.name for queue in rabbit.queues}  # Ceilometer's queue has no reader
-    spaces = report.value(host_health, "n1").readings.get(NAMESPACES)
+    spaces = report.value(host_health, "net1").readings.get(NAMESPACES)
     assert {one.name.partition("-")[0] for one in spaces} == {"qrouter", "qdhcp"}
-    told = [one for host in ("c1", "n1") for one in report.value(host_health, host).problems]
+    told = [one for host in ("c1", "net1") for one in report.value(host_health, host).problems]
     return {one.subject: one.text for one in told if one.subject in {"rabbitmq", "keys", "namespaces", "ports"}}
 
 
@@ -71,18 +73,19 @@ def keys_rotated(lab: Lab, nr: Nornir) -> None:
     """
     enter(lab, "n1", BEHIND)
     token = asked(nr, lambda c: c.session.get_token())
+    pair = nornir(lab, {"controller": ["c1", "n1"]})
     before = enter(lab, "c1", KEYS)
-    assert rotate_keys().run(nr, dry_run=True).exit_code == 3
+    assert rotate_keys().run(pair, dry_run=True).exit_code == 3
     assert enter(lab, "c1", KEYS) == before
-    report = well(rotate_keys().run(nr))
+    report = well(rotate_keys().run(pair))
     assert [line.partition(": ")[0].split()[-1] for line in report.changed] == ["n1", "c1", "n1"]
     after = enter(lab, "c1", KEYS)
     assert after != before
     assert enter(lab, "n1", KEYS) == after
     assert not any(key in report.to_json() for key in enter(lab, "c1", "cat /etc/keystone/fernet-keys/*").split("=") if key)
     enter(lab, "c1", FORGET)
-    assert enter(lab, "c1", HOLDS, token, address(lab, "c1")) == "200"
-    assert well(rotate_keys(days=7).run(nr)).changed == ()
+    assert enter(lab, "c1", HOLDS, token, INTERNAL_NAME, AUTHORITY) == "200"
+    assert well(rotate_keys(days=7).run(pair)).changed == ()
     assert enter(lab, "c1", KEYS) == after
     enter(lab, "n1", "rm -r /etc/keystone/fernet-keys")
 
@@ -91,7 +94,7 @@ def logged_in(lab: Lab) -> None:
     """The administrator can log in to the dashboard, also with the cookie of an expired session."""
     enter(lab, "c1", "rm -f /root/jar")
     for _ in range(2):
-        away, home, shown = enter(lab, "c1", LOGIN, address(lab, "c1"), ADMIN, AUTHORITY).splitlines()
+        away, home, shown = enter(lab, "c1", LOGIN, PUBLIC_NAME, ADMIN, AUTHORITY).splitlines()
         assert away.startswith("302 ")
         assert "/auth/login/" in away
         assert home.startswith("200 ")

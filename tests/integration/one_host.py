@@ -23,8 +23,7 @@ from nornir_stack.tasks.vm.guest.naming import mac_of
 from nornir_stack.tasks.vm.images import BASE_PACKAGES
 from nornir_stack.vm_image import apt_sources
 from tests import ROOT
-from tests.integration.cloud_lab import address, enter
-from tests.integration.test_site_deploy_cloud_real_instance import CLOUD_INIT, TAPS
+from tests.integration.cloud_lab import TAPS, address, enter
 from tests.own_python import copy_python
 from tests.vm.image import write_disk
 from tests.vm.qemu import EMULATION_PARAMETERS, KERNEL_PARAMETERS
@@ -44,6 +43,12 @@ VIRTUAL_IP, FLOATING_IP = 2, 14  # of the public addresses
 IMAGE, IMAGE_SOURCE = "/srv/image", "http://127.0.0.1:8000/disk.qcow2"
 # Open vSwitch in userspace does not complete checksums, so the instance must.
 NO_OFFLOAD = "virtio_net.csum=0 virtio_net.gso=0"
+KERNEL_CMDLINE = f"root=/dev/vda rw {KERNEL_PARAMETERS} {EMULATION_PARAMETERS} no_timer_check {NO_OFFLOAD}"
+# The instance needs no locale and no package index, and only the config drive of cloud-init's sources.
+CLOUD_INIT = """datasource_list: [ConfigDrive]
+locale: false
+package_update: false
+"""
 _INSTALL = f"""
 set -e
 PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels /root/checkout/scripts/install libvirt openstack tempest
@@ -141,8 +146,7 @@ class User:
 
     def fit_to_lab(self) -> None:
         """Give the inventory the lab's image, and what slow VMs need."""
-        kernel = f"root=/dev/vda rw {KERNEL_PARAMETERS} {EMULATION_PARAMETERS} no_timer_check {NO_OFFLOAD}"
-        files = (IMAGE_SOURCE, f"kernel: {IMAGE}/vmlinuz", f"initrd: {IMAGE}/initrd.img", f"kernel_cmdline: {kernel}")
+        files = (IMAGE_SOURCE, f"kernel: {IMAGE}/vmlinuz", f"initrd: {IMAGE}/initrd.img", f"kernel_cmdline: {KERNEL_CMDLINE}")
         self.edit("hosts", {IMAGE_URL: "\n          ".join(files), "9.9.9.9": self.public(1)})  # no request leaves the lab
         self.edit("groups", {"        client_keys:": "        connect_timeout: 120\n        client_keys:"})
         self.edit("groups", {"      hypervisor: host1": "      hypervisor: host1\n      cpus: 1"})

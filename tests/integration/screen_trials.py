@@ -9,6 +9,7 @@ from nornir_stack.selection import role
 from nornir_stack.tasks.openstack.nova.console import console_url, deploy_console
 from nornir_stack.tasks.openstack.nova.console_check import probe_spice, spice_problem
 from tests.integration.cloud_lab import address, asked, enter, well
+from tests.integration.cloud_site import NODES, PUBLIC_NAME, virtual_ips
 
 if TYPE_CHECKING:
     from nornir.core import Nornir
@@ -66,7 +67,7 @@ table inet filter {
         type filter hook input priority filter; policy drop;
         ct state established,related accept
         iif "lo" accept
-        ip saddr { $1, $2 } accept
+        ip saddr { $1 } accept
         tcp dport { 22, 80, 5000, 8774, 8776, 8778, 9292, 9696 } accept
     }
 }
@@ -136,10 +137,10 @@ def behind_a_firewall(lab: Lab, nr: Nornir) -> None:
     """
 
     def reached() -> bool:
-        return lab.enter("out1", "nc", "-z", "-w", "2", address(lab, "c1"), "443").returncode == 0
+        return lab.enter("out1", "nc", "-z", "-w", "2", virtual_ips(lab)[PUBLIC_NAME], "443").returncode == 0
 
     assert reached()
-    enter(lab, "c1", WALL, address(lab, "n1"), address(lab, "n2"))
+    enter(lab, "c1", WALL, ", ".join(address(lab, node) for node in NODES))
     try:
         assert not reached()
         plan = deploy_console().run(nr, dry_run=True)

@@ -20,10 +20,9 @@ from nornir_stack.tasks.openstack.topology import get_topology
 from scripts.demo_cloud import INVENTORY, ask_instance
 from tests import ROOT
 from tests.integration import saved_labs
-from tests.integration.cloud_lab import ADMIN, address, enter, well
+from tests.integration.cloud_lab import ADMIN, NODE, address, enter, well
 from tests.integration.cloud_site import ALICE, MASTER
 from tests.integration.cluster_lab import measured
-from tests.integration.test_site_deploy_cloud_ovn import NODE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence

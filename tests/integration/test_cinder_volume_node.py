@@ -19,6 +19,7 @@ from nornir_stack.chain import Chain, Stage, bind
 from nornir_stack.commands import sh
 from nornir_stack.node import Node
 from nornir_stack.selection import hosts, role
+from nornir_stack.tasks import galera, loadbalancer
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.cinder.volume_node import TGT_CONFIG
@@ -27,9 +28,10 @@ from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import flavor, im
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node
 from nornir_stack.tasks.openstack.services import cinder, neutron, nova
 from nornir_stack.tasks.storage.lvm import volume_groups
+from nornir_stack.tasks.system.hostnames import hosts_file
 from tests.integration import boot_sector, security_updates, usermode
-from tests.integration.cloud_lab import asked, cloud, enter, well
-from tests.integration.cloud_site import SETTINGS
+from tests.integration.cloud_lab import asked, enter, well
+from tests.integration.cloud_site import SETTINGS, own_cloud
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -124,9 +126,9 @@ def site(lab: Lab, machine: Machine, folder: Path) -> Nornir:
         "images": {"sector": {"file": str(folder / "sector.raw"), "format": "raw", "properties": disks}},
         "flavors": {"tiny": {"vcpus": 1, "ram": 64, "disk": 1}},
     }
-    own = {**SETTINGS, "compute_driver": "qemu", "telemetry": False, "balancer_driver": None}
+    own = {**SETTINGS, "compute_driver": "qemu", "network_driver": "openvswitch"}
     data: dict[str, Any] = {"openstack": own, "nova": wanted}
-    nr = cloud(lab, folder, {"controller": ["c1"]}, {"defaults": data})
+    nr = own_cloud(lab, {"controller": ["c1"]}, {"defaults": data})
     storage = {
         "storage": {"volume_groups": {GROUP: {"devices": [usermode.SECOND_DISK]}}},
         "cinder": {"volume_group": GROUP},
@@ -213,6 +215,8 @@ def put_up(nr: Nornir) -> None:
     Assert that the iSCSI initiator has a name, and that the package owns the file of tgt.
     """
     well(Chain("group", Stage("group", [volume_groups], role("storage"))).run(nr))
+    names = Stage("names", [hosts_file], hosts("c1", "v1"))
+    well(Chain("foundation", names, galera.deploy(), loadbalancer.deploy()).run(nr))
     well(deploy(horizon=False, timeout=WITHIN).run(nr))
     assert on_v1(nr, 'cat "$1"', NAME_FILE)[0].startswith("InitiatorName=iqn.1993-08.org.debian:01:")
     assert on_v1(nr, 'dpkg-query -S "$1"', TGT_CONFIG) == [f"cinder-volume: {TGT_CONFIG}"]

@@ -9,18 +9,18 @@ import pytest
 
 from nornir_stack import Secret
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.keystone.ldap import deploy_ldap
+from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
+from nornir_stack.tasks.site import deploy_cloud
 from tests.integration import freeipa_server
-from tests.integration.cloud_lab import ADMIN, address, asked, cloud, enter, renewed, well
-from tests.integration.cloud_site import SETTINGS
+from tests.integration.cloud_lab import ADMIN, address, asked, enter, renewed, well
+from tests.integration.cloud_site import INTERNAL_NAME, PUBLIC_NAME, authority, own_cloud, resolve_names
 from tests.integration.freeipa_server import NAME, PASSWORD, SUFFIX
 from tests.integration.ldap_trials import CA, FILE, started
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from pathlib import Path
 
     from nornir.core import Nornir
 
@@ -36,14 +36,16 @@ PEOPLE = {
     "ca": CA,
     "test_user": {"user": "user1", "password": Secret(literal=PASSWORD)},
 }
-# Arguments: URL DOMAIN USER PASSWORD. Print how often the page after the login offers a logout.
+KEYSTONE = f"https://{INTERNAL_NAME}:5000"
+# Arguments: URL DOMAIN USER PASSWORD CA. Print how often the page after the login offers a logout.
 DASHBOARD = r"""
 set -e
 cd "$(mktemp -d)"
+export CURL_CA_BUNDLE=$5
 curl -s -o page -b jar -c jar "$1/auth/login/"
 grep -q "<option value=\"$2\"" page
 word=$(sed -n 's/.*csrftoken[[:space:]]*//p' jar)
-curl -s -L -o page -b jar -c jar -d "csrfmiddlewaretoken=$word" -d region=default -d "domain=$2" -d "username=$3" \
+curl -s -L -o page -b jar -c jar -e "$1/" -d "csrfmiddlewaretoken=$word" -d region=default -d "domain=$2" -d "username=$3" \
     -d "password=$4" -d next=/horizon/settings/ "$1/auth/login/"
 grep -c auth/logout page || :
 """
@@ -54,11 +56,9 @@ class Site:
     """A controller, and a FreeIPA server."""
 
     lab: Lab
-    folder: Path
 
     def inventory(self, **changes: object) -> Nornir:
-        own = {**SETTINGS, "telemetry": False, "balancer_driver": None, "https": False}
-        nr = cloud(self.lab, self.folder, {"controller": ["c1"]}, {"defaults": {"openstack": own}})
+        nr = own_cloud(self.lab, {"controller": ["c1"]}, {})
         nr.inventory.hosts["cloud1"].data["keystone"] = {"ldap_domains": {"people": {**PEOPLE, **changes}}}
         return nr
 
@@ -74,16 +74,12 @@ class Site:
 
     def token_status(self, identity: str) -> str:
         """Ask Keystone for a token, and return the HTTP status."""
-        script = 'curl -s -o /dev/null -w "%{http_code}" -H "Content-Type: application/json" -d "$1" "$2/v3/auth/tokens"'
-        return enter(self.lab, "c1", script, f'{{"auth": {{"identity": {identity}}}}}', self.keystone)
+        script = 'curl -s -o /dev/null -w "%{http_code}" -H "Content-Type: application/json" --cacert "$3" -d "$1" "$2/v3/auth/tokens"'
+        return enter(self.lab, "c1", script, f'{{"auth": {{"identity": {identity}}}}}', KEYSTONE, AUTHORITY)
 
     def login_status(self, user: str, password: str = PASSWORD) -> str:
         login = f'{{"name": "{user}", "domain": {{"name": "people"}}, "password": "{password}"}}'
         return self.token_status(f'{{"methods": ["password"], "password": {{"user": {login}}}}}')
-
-    @property
-    def keystone(self) -> str:
-        return f"http://{address(self.lab, 'c1')}:5000"
 
 
 def dn(user: str) -> str:
@@ -91,14 +87,14 @@ def dn(user: str) -> str:
 
 
 @pytest.fixture(scope="module")
-def site(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) -> Site:
+def site(boot: Callable[..., Lab]) -> Site:
     with pytest.MonkeyPatch.context() as patch:
         freeipa_server.offer_image(patch)
         lab = boot("c1", "ipa", image={"c1": "cloud", "ipa": "freeipa"})
-    authority = freeipa_server.install(lab, "ipa")
-    enter(lab, "c1", f'printf %s "$1" >{CA}; echo "$2" >>/etc/hosts', authority, f"{address(lab, 'ipa')} {NAME}")
-    site = Site(lab, tmp_path_factory.mktemp("freeipa"))
-    well(deploy().run(site.inventory()))
+    certificate = freeipa_server.install(lab, "ipa")
+    enter(lab, "c1", f'printf %s "$1" >{CA}; echo "$2" >>/etc/hosts', certificate, f"{address(lab, 'ipa')} {NAME}")
+    site = Site(lab)
+    well(deploy_cloud().run(site.inventory()))
     return site
 
 
@@ -129,8 +125,8 @@ def test_a_user_logs_in(connected: Site) -> None:
     assert started(connected.lab) == since
 
     def is_logged_in(domain: str, user: str, password: str) -> bool:
-        url = f"http://{address(connected.lab, 'c1')}/horizon"
-        return enter(connected.lab, "c1", DASHBOARD, url, domain, user, password).strip() != "0"
+        url = f"https://{PUBLIC_NAME}/horizon"
+        return enter(connected.lab, "c1", DASHBOARD, url, domain, user, password, AUTHORITY).strip() != "0"
 
     assert not is_logged_in("people", "user1", WRONG.reveal())
     assert is_logged_in("people", "user1", PASSWORD)
@@ -176,14 +172,17 @@ def test_a_wrong_setting_does_not_break_the_domain(connected: Site, changes: dic
     assert connected.login_status("user1") == "201"
 
 
-def test_a_disabled_user_loses_its_application_credential(connected: Site) -> None:
+def test_a_disabled_user_loses_its_application_credential(connected: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """The inventory has only the default settings. Keystone's cache has the user for a minute."""
     import openstack  # noqa: PLC0415  slow
 
     login = {"username": "user3", "password": PASSWORD, "user_domain_name": "people"}
     project = {"project_name": "shop", "project_domain_name": "Default"}
+    resolve_names(connected.lab, monkeypatch)
     connect: Any = openstack.connect
-    with connect(auth_url=f"{connected.keystone}/v3", load_yaml_config=False, **login, **project) as own:
+    with connect(
+        auth_url=f"{KEYSTONE}/v3", cacert=str(authority(connected.lab)), load_yaml_config=False, **login, **project
+    ) as own:
         credential = own.identity.create_application_credential(own.current_user_id, "script")
     secret = f'{{"id": "{credential.id}", "secret": "{credential.secret}"}}'
     identity = f'{{"methods": ["application_credential"], "application_credential": {secret}}}'

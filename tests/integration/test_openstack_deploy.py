@@ -1,8 +1,14 @@
-"""A cloud on three hosts: a controller, a host with the roles network, compute and storage, and a second compute node."""
+"""The saved cloud in the notebook's layout: its deployment, its clients, its networks and its upkeep.
+
+Later tests use what earlier ones created.
+"""
 
 from __future__ import annotations
 
 import json
+import os
+import shutil
+import sys
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -22,24 +28,38 @@ from nornir_stack.tasks.openstack.neutron.agents import agent_status, network_no
 from nornir_stack.tasks.openstack.neutron.delete_network import delete_network
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
 from nornir_stack.tasks.openstack.neutron.provider_networks import provider_network
-from nornir_stack.tasks.openstack.nova.console import console_url, deploy_console
 from nornir_stack.tasks.openstack.nova.instances import deploy_instances, instance
 from nornir_stack.tasks.openstack.nova.undeclared import delete_instances
-from tests.integration import compute_trials, ldap_trials, maintenance_trials, notebooks, octavia_trials, screen_trials
-from tests.integration.cloud_lab import ADMIN, address, asked, cloud, endpoints, enter, mask_controller_services, renewed, well
+from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
+from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
+from nornir_stack.tasks.openstack.swift.proxy_config import S3_FILTER
+from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
+from nornir_stack.tasks.site import deploy_cloud
+from tests import ROOT
+from tests.integration import compute_trials, ldap_trials, maintenance_trials, octavia_trials
+from tests.integration.cloud_lab import ADMIN, address, asked, endpoints, enter, renewed, well
 from tests.integration.cloud_site import (
     ALICE,
+    INTERNAL_NAME,
     MASTER,
-    OUTSIDE,
+    NOTEBOOK,
     PUBLIC,
+    PUBLIC_NAME,
+    ROLES,
     SECOND,
-    SETTINGS,
     TAGGED,
     TAGGED_END,
+    authority,
+    boot_site,
+    deploy_site,
     ids,
+    resolve_names,
+    run_with_names,
     site,
     standing,
 )
+from tests.integration.conda_forge import install_from_conda_forge
+from tests.integration.s3_refusals import check_s3_refusals
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -57,71 +77,68 @@ CLOUD = role("cloud")
 MEBIBYTE = 1 << 20
 BINARY = {"Content-Type": "application/octet-stream"}
 EXTERNAL = {"public": PUBLIC, "second": SECOND, "tagged": TAGGED}
+EXPLORE = "import sys; from tests.integration.notebooks import Path, execute; execute('explore-cloud.ipynb', Path(sys.argv[1]))"
+LOGIN_PAGE = f"curl -s -o /dev/null -w '%{{http_code}}' --cacert $1 https://{PUBLIC_NAME}/horizon/auth/login/"
 
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    cards = {"ex1": "outside", "ex2": "second"}
-    trees = {**dict.fromkeys(("c1", "n1", "n2"), "cloud"), "out1": "directory"}
-    lab = boot(*trees, image=trees, nics={"n1": cards, "out1": cards, "n2": {"far": "second"}})
-    mask_controller_services(lab, "n1", "n2")
-    enter(lab, "out1", OUTSIDE)
-    return lab
+    return boot_site(boot)
 
 
 @pytest.fixture
-def nr(lab: Lab, tmp_path: Path) -> Nornir:
-    return site(lab, tmp_path, EXTERNAL)
+def nr(lab: Lab) -> Nornir:
+    return site(lab, EXTERNAL)
 
 
 @pytest.fixture(scope="module")
-def up(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Report:
-    """Deploy the cloud, and return the report. Later tests add the other provider networks to the running server."""
-    nr = site(lab, tmp_path_factory.mktemp("up"), {"public": PUBLIC})
-    return well(deploy().run(nr))
+def up(lab: Lab) -> Report:
+    """Later tests add the other provider networks to the running server."""
+    return deploy_site(lab)
 
 
-def test_the_second_run_changes_nothing(up: Report, lab: Lab, tmp_path: Path) -> None:
+def test_the_second_run_changes_nothing(up: Report, lab: Lab) -> None:
     """All agents are alive after the first run, and its report has no secret.
 
     A second run keeps all IDs and files, and restarts no service.
     """
-    nr = site(lab, tmp_path, {"public": PUBLIC})  # another provider network would bring its name server
+    nr = site(lab, {"public": PUBLIC})  # another provider network would bring its name server
     assert MASTER not in up.to_json()
     seen = well(Chain("trial", Stage("agents", [agent_status], CLOUD)).run(nr)).value(agent_status, "cloud1")
     assert {(one.host, one.binary) for one in seen if one.alive} >= {
-        ("n1", "neutron-l3-agent"),
+        ("net1", "neutron-l3-agent"),
         ("n1", "neutron-openvswitch-agent"),
         ("n1", "nova-compute"),
         ("c1", "nova-scheduler"),
     }
     before, since = ids(nr), standing(lab)
-    again = well(deploy().run(nr))
+    again = well(deploy_cloud().run(nr))
     assert again.changed == ()
     assert ids(nr) == before
     assert standing(lab) == since
 
 
-def test_a_cloud_with_agents_does_not_change_to_ovn(up: Report, lab: Lab, tmp_path: Path) -> None:
+def test_a_cloud_with_agents_does_not_change_to_ovn(up: Report, lab: Lab) -> None:
     """The controller and the nodes refuse before any change."""
     for chain in (deploy(), Chain("trial", Stage("network", [network_node], role("compute")))):
-        report = chain.run(site(lab, tmp_path, EXTERNAL, openstack={**SETTINGS, "network_driver": "ovn"}))
+        report = chain.run(site(lab, EXTERNAL, openstack={**NOTEBOOK, "network_driver": "ovn"}))
         assert (report.ok, report.changed) == (False, ())
         assert "the cloud uses the network driver 'openvswitch'" in report.to_json()
 
 
-def test_users_reach_the_cloud_by_https(up: Report, nr: Nornir, lab: Lab) -> None:
-    """All public endpoints have HTTPS, and links in answers lead there. Plain requests for the dashboard are redirected.
+def test_users_reach_the_cloud_by_https(up: Report, lab: Lab) -> None:
+    """All endpoints have HTTPS, and links in answers lead to the public name. Plain requests for the dashboard are redirected.
 
-    The other endpoints stay in the internal network. An image arrives complete, even if the client does not know its size before.
+    An image arrives complete, even if the client does not know its size before.
     """
+    nr = site(lab, EXTERNAL, interface="public")
     for (name, interface), (_, url) in endpoints(nr).items():
-        assert url.startswith("https://") == (interface == "public"), name
+        assert url.startswith(f"https://{PUBLIC_NAME if interface == 'public' else INTERNAL_NAME}"), name
 
     def look(c: Any) -> None:
         for type_, version in {"identity": "v3", "image": "v2", "compute": "v2.1", "network": "v2.0", "volume": "v3"}.items():
-            found = c.session.get(f"https://{address(lab, 'c1')}/{type_}/", raise_exc=False).text
-            assert f'"https://{address(lab, "c1")}/{type_}/{version}/' in found, found
+            found = c.session.get(f"https://{PUBLIC_NAME}/{type_}/", raise_exc=False).text
+            assert f'"https://{PUBLIC_NAME}/{type_}/{version}/' in found, found
         image = c.image.create_image(name="big", disk_format="raw", container_format="bare", validate_checksum=False)
         c.image.put(f"/images/{image.id}/file", data=iter([b"x" * MEBIBYTE] * 64), headers=BINARY)
         assert c.image.get_image(image.id).size == 64 * MEBIBYTE
@@ -133,7 +150,7 @@ def test_users_reach_the_cloud_by_https(up: Report, nr: Nornir, lab: Lab) -> Non
         c.object_store.delete_container("box")
 
     asked(nr, look)
-    page = f"http://{address(lab, 'c1')}/horizon/auth/login/"
+    page = f"http://{PUBLIC_NAME}/horizon/auth/login/"
     assert enter(lab, "n1", f"curl -s -o /dev/null -w '%{{redirect_url}}' {page}") == page.replace("http:", "https:")
 
 
@@ -142,9 +159,10 @@ def test_an_inventory_of_the_running_cloud(up: Report, lab: Lab, tmp_path: Path,
 
     The notebook about clouds works with this inventory.
     """
-    asked(site(lab, tmp_path, EXTERNAL), lambda c: c.compute.create_flavor(name="m1.tiny", vcpus=1, ram=512, disk=1))
+    asked(site(lab, EXTERNAL, interface="public"), lambda c: c.compute.create_flavor(name="m1.tiny", vcpus=1, ram=512, disk=1))
+    resolve_names(lab, monkeypatch)
     clouds = tmp_path / "clouds.yaml"
-    clouds.write_text(f"{clouds.read_text()}      password: {ADMIN}\n")
+    clouds.write_text(f"{(lab.spec.state / 'public.yaml').read_text()}      password: {ADMIN}\n")
     monkeypatch.setenv("OS_CLIENT_CONFIG_FILE", str(clouds))
     (tmp_path / ".ssh").mkdir()
     (tmp_path / ".ssh" / "config").write_text((lab.spec.state / "ssh_config").read_text())
@@ -155,12 +173,13 @@ def test_an_inventory_of_the_running_cloud(up: Report, lab: Lab, tmp_path: Path,
     assert {name: (host.hostname, {group.name for group in host.groups}) for name, host in hosts.items()} == {
         "trial-api": (None, {"cloud"}),
         "c1": ("c1", {"controller"}),
-        "n1": (address(lab, "n1"), {"compute", "network"}),
+        "net1": (address(lab, "net1"), {"network"}),
+        "n1": (address(lab, "n1"), {"compute"}),
         "n2": (address(lab, "n2"), {"compute"}),
     }
     assert main(["check", "keystone.check_endpoints", "-i", str(folder)]) == 0
     assert main(["check", "nova.flavor", "flavor=m1.tiny", "--limit", "cloud", "-i", str(folder)]) == 0
-    notebooks.execute("explore-cloud.ipynb", folder.parent)
+    run_with_names(lab, sys.executable, "-c", EXPLORE, folder.parent, cwd=ROOT)
 
 
 def test_no_password_is_in_a_databases_cells(up: Report, lab: Lab) -> None:
@@ -193,11 +212,11 @@ def test_two_external_networks_and_projects_behind_them(up: Report, nr: Nornir, 
     enter(lab, "n2", TAGGED_END)
     for boot in range(2):
         if boot:
-            lab.stop("n1")
-            lab.start("n1")
+            lab.stop("net1")
+            lab.start("net1")
         for name, outside in (("test", "203.0.113.1"), ("production", "198.51.100.1"), ("development", "192.0.2.1")):
-            enter(lab, "n1", PING, before["routers"][name], outside)
-        assert "int-br-ex2" in enter(lab, "n1", "ovs-vsctl list-ports br-int")
+            enter(lab, "net1", PING, before["routers"][name], outside)
+        assert "int-br-ex2" in enter(lab, "net1", "ovs-vsctl list-ports br-int")
     assert well(deploy_networks().run(nr)).changed == ()
     wrong = one(nr, network="second", routers=True)
     router = f"the router production ({before['routers']['production']})"
@@ -209,23 +228,23 @@ def test_two_external_networks_and_projects_behind_them(up: Report, nr: Nornir, 
     well(removal(nr, network="second", routers=True, confirm=word))
     left = ids(nr)
     assert ("second" in left["networks"], "production" in left["routers"]) == (False, False)
-    enter(lab, "n1", PING, left["routers"]["development"], "192.0.2.1")
+    enter(lab, "net1", PING, left["routers"]["development"], "192.0.2.1")
     assert removal(nr, network="second", routers=True, confirm=word).changed == ()
 
 
-def test_what_the_survey_says_of_a_cloud(up: Report, lab: Lab, tmp_path: Path) -> None:
+def test_what_the_survey_says_of_a_cloud(up: Report, lab: Lab) -> None:
     """The health check reports only Keystone's old keys, with the chain that rotates them.
 
     It reports no problem with RabbitMQ, network namespaces in use, or ports.
     """
-    nr = site(lab, tmp_path, {"public": PUBLIC})
+    nr = site(lab, {"public": PUBLIC})
     well(deploy_networks().run(nr))
     well(deploy_projects().run(nr))
     enter(lab, "c1", maintenance_trials.AGED)
     told = maintenance_trials.surveyed(nr)
     assert list(told) == ["keys"]
     assert "was 50 days ago. Run keystone.rotate_keys" in told["keys"]
-    maintenance_trials.keys_rotated(lab, cloud(lab, tmp_path, {"controller": ["c1", "n1"]}))
+    maintenance_trials.keys_rotated(lab, nr)
 
 
 def test_who_logs_in_to_horizon(up: Report, lab: Lab) -> None:
@@ -253,7 +272,7 @@ cloud1:
 """
 
 
-def instances_as_hosts(folder: Path, capfd: pytest.CaptureFixture[str], shop: InstanceState) -> None:
+def instances_as_hosts(folder: Path, clouds: Path, capfd: pytest.CaptureFixture[str], shop: InstanceState) -> None:
     """An existing instance becomes a host. `inventory sync` shows what is missing, and what left the inventory and can be deleted."""
     inventory = folder / "inventory"
     inventory.mkdir()
@@ -262,7 +281,7 @@ def instances_as_hosts(folder: Path, capfd: pytest.CaptureFixture[str], shop: In
     addresses = {"shop": (shop.address, shop.floating_ip), "web1": ("10.1.0.77", "203.0.113.210")}
 
     def declare(*names: str) -> Nornir:
-        entry = CLOUD_HOST.format(clouds=folder / "clouds.yaml", key=PUBLIC_KEY, public=json.dumps(PUBLIC))
+        entry = CLOUD_HOST.format(clouds=clouds, key=PUBLIC_KEY, public=json.dumps(PUBLIC))
         for name in names:
             own = {**common, "address": addresses[name][0], "floating_ip": addresses[name][1]}
             entry += f"{name}: {json.dumps({'groups': ['instance'], 'data': {'instance': own}})}\n"
@@ -304,7 +323,7 @@ def test_an_instance_with_a_floating_address_and_a_volume(
     """deploy_instances creates the declared instance with its image, flavor, key pair, floating IP and volume.
 
     A second run changes nothing. An image with the same name and other content is refused. Nova and Cinder use fake drivers
-    here. test_site_deploy_cloud_real_instance.py boots a real instance.
+    here. test_site_deploy_cloud_empty_host.py boots a real instance.
     """
     (tmp_path / "little.raw").write_bytes(b"\0" * 1024)
     wanted = {
@@ -313,7 +332,7 @@ def test_an_instance_with_a_floating_address_and_a_volume(
         "keypairs": {"ops": PUBLIC_KEY},
         "instances": {"shop": SHOP},
     }
-    nr = site(lab, tmp_path, EXTERNAL, nova=wanted)
+    nr = site(lab, EXTERNAL, nova=wanted)
     well(deploy_networks().run(nr))
     well(deploy_projects().run(nr))
     plan = deploy_instances().run(nr, dry_run=True)
@@ -333,14 +352,14 @@ def test_an_instance_with_a_floating_address_and_a_volume(
     again = well(deploy_instances().run(nr))
     assert (again.changed, again.value(instance, "cloud1")) == ((), seen)
     monkeypatch.setenv("TRIAL_PASSWORD", ADMIN)
-    instances_as_hosts(tmp_path, capfd, seen)
+    resolve_names(lab, monkeypatch)
+    instances_as_hosts(tmp_path, lab.spec.state / "internal.yaml", capfd, seen)
     (tmp_path / "little.raw").write_bytes(b"\1" * 1024)
     report = deploy_instances().run(nr)
     assert "Glance has an image little with other content" in report.stage("images, flavors and key pairs").host("cloud1").error
     assert report.changed == ()
     (tmp_path / "little.raw").write_bytes(b"\0" * 1024)
-    (tmp_path / "vault").mkdir()
-    nr = site(lab, tmp_path / "vault", EXTERNAL, nova={**wanted, "instances": {"vault": VAULT}})
+    nr = site(lab, EXTERNAL, nova={**wanted, "instances": {"vault": VAULT}})
     first = well(deploy_instances().run(nr))
     assert [line.partition(": ")[2] for line in first.changed] == ["create volume vault-disk", "create instance vault"]
     assert well(deploy_instances().run(nr)).changed == ()
@@ -350,26 +369,82 @@ def test_an_instance_with_a_floating_address_and_a_volume(
     assert asked(nr, lambda c: c.block_storage.get_volume(vault.attached_volumes[0].id).name) == "vault-disk"
 
 
-def test_a_virtual_ip_of_an_instance(up: Report, lab: Lab, tmp_path: Path) -> None:
+# The environment of a user, with the public endpoints. Arguments: the CA, the password, and a command.
+CLIENT = f"""
+export OS_AUTH_URL=https://{PUBLIC_NAME}/identity/v3 OS_CACERT=$1 OS_USERNAME=admin OS_PASSWORD=$2 OS_PROJECT_NAME=admin
+export OS_USER_DOMAIN_NAME=Default OS_PROJECT_DOMAIN_NAME=Default OS_IDENTITY_API_VERSION=3
+shift 2
+"$@"
+"""
+TERRAFORM = """
+terraform {
+  required_providers {
+    openstack = { source = "local/lab/openstack" }
+  }
+}
+data "openstack_images_image_v2" "little" { name = "little" }
+resource "openstack_networking_network_v2" "tofu" { name = "tofu" }
+resource "openstack_networking_subnet_v2" "tofu" {
+  network_id = openstack_networking_network_v2.tofu.id
+  cidr       = "10.9.0.0/24"
+}
+resource "openstack_compute_instance_v2" "tofu" {
+  name        = "tofu"
+  image_id    = data.openstack_images_image_v2.little.id
+  flavor_name = "little"
+  network { uuid = openstack_networking_subnet_v2.tofu.network_id }
+}
+"""
+
+
+def openstack(lab: Lab, *words: str) -> list[dict[str, str]]:
+    """Run Debian's `openstack`, and return the rows of its list."""
+    return list(json.loads(enter(lab, "n1", CLIENT, AUTHORITY, ADMIN, "openstack", *words, "--format", "json")))
+
+
+def test_the_openstack_command(up: Report, lab: Lab) -> None:
+    """It reaches the cloud by HTTPS under its name, and lists the compute nodes and the instance with its floating IP."""
+    nodes = openstack(lab, "compute", "service", "list", "--service", "nova-compute")
+    assert {node["Host"]: node["State"] for node in nodes} == {"n1": "up", "n2": "up"}
+    (server,) = openstack(lab, "server", "list", "--all-projects")
+    assert (server["Name"], server["Status"]) == ("shop", "ACTIVE")
+    assert "203.0.113." in str(server["Networks"])
+
+
+def test_opentofu(up: Report, lab: Lab, tmp_path: Path) -> None:
+    """OpenTofu creates a network and an instance, finds nothing to change afterwards, and destroys both."""
+    environment = install_from_conda_forge(tmp_path, "opentofu", "terraform-provider-openstack")
+    tofu = environment / "bin/tofu"
+    provider = next(environment.glob("plugins/**/terraform-provider-openstack_v*"))
+    plugins = tmp_path / "terraform.d/plugins/local/lab/openstack/1.0.0/linux_amd64"
+    plugins.mkdir(parents=True)
+    shutil.copy(provider, plugins)
+    (tmp_path / "main.tf").write_text(TERRAFORM)
+    client = ("sh", "-c", CLIENT, "sh", authority(lab), ADMIN, tofu)
+    for words in ("init", "apply -auto-approve", "plan -detailed-exitcode", "destroy -auto-approve"):
+        run_with_names(lab, *client, *words.split(), cwd=tmp_path, env={"PATH": os.environ["PATH"], "HOME": str(tmp_path)})
+    assert [server["Name"] for server in openstack(lab, "server", "list", "--all-projects")] == ["shop"]
+
+
+def test_a_virtual_ip_of_an_instance(up: Report, lab: Lab) -> None:
     """Neutron allows the virtual IP, and keeps an address that others allowed. The address of the router is refused."""
 
-    def run(name: str, address: str) -> Report:
-        (tmp_path / name).mkdir()
+    def run(address: str) -> Report:
         shop = {**SHOP, "virtual_ip": address, "virtual_floating_ip": "203.0.113.211"}
         nova = {"keypairs": {"ops": PUBLIC_KEY}, "instances": {"shop": shop}}
-        return deploy_instances().run(site(lab, tmp_path / name, EXTERNAL, nova=nova))
+        return deploy_instances().run(site(lab, EXTERNAL, nova=nova))
 
-    nr = site(lab, tmp_path, EXTERNAL)
+    nr = site(lab, EXTERNAL)
     port = asked(nr, lambda c: next(c.network.ports(device_id=c.compute.find_server("shop", all_projects=True).id)).id)
     asked(nr, lambda c: c.network.update_port(port, allowed_address_pairs=[{"ip_address": "10.9.0.0/24"}]))
-    refused = run("router", "10.1.0.1")
+    refused = run("10.1.0.1")
     assert (refused.changed, "is the address of a device of the kind 'network:router" in refused.to_json()) == ((), True)
-    assert [line.partition(": ")[2] for line in well(run("first", "10.1.0.5")).changed] == [
+    assert [line.partition(": ")[2] for line in well(run("10.1.0.5")).changed] == [
         "reserve the virtual IP 10.1.0.5",
         "allow 10.1.0.5 on shop",
         "add 203.0.113.211 to the virtual IP 10.1.0.5",
     ]
-    assert well(run("second", "10.1.0.5")).changed == ()
+    assert well(run("10.1.0.5")).changed == ()
     pairs = asked(nr, lambda c: c.network.get_port(port).allowed_address_pairs)
     assert {pair["ip_address"] for pair in pairs} == {"10.9.0.0/24", "10.1.0.5"}
     floating_ip = asked(nr, lambda c: next(c.network.ips(floating_ip_address="203.0.113.211")))
@@ -417,9 +492,9 @@ def test_why_there_are_no_volumes(up: Report, lab: Lab, nr: Nornir) -> None:
     said = str(report.stage("hosts"))
     assert not report.ok, report
     assert "c1: Keystone refuses Cinder's user, because the password in [keystone_authtoken]" in said
-    enter(lab, "n1", NO_GROUP)
+    enter(lab, "s1", NO_GROUP)
     said = str(diagnose().run(nr).stage("hosts"))
-    assert "n1: Cinder does not support the target_helper 'iscsi'. Set target_helper to tgtadm" in said
+    assert "s1: Cinder does not support the target_helper 'iscsi'. Set target_helper to tgtadm" in said
     well(deploy().run(nr))
     renewed(nr)
     assert well(diagnose().run(nr)).changed == ()
@@ -443,17 +518,44 @@ def one(nr: Nornir, **words: Any) -> str:
     return removal(nr, **words).stage("remove").host("cloud1").error
 
 
-def test_endpoints_of_every_service_are_put_right(up: Report, nr: Nornir, lab: Lab) -> None:
+def test_s3_refuses_what_swift_would_ignore(up: Report, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A deployment adds the filter to a proxy that has S3 without it, as release 0.1.0 left it."""
+    resolve_names(lab, monkeypatch)
+    users = site(lab, EXTERNAL, interface="public")
+    check_s3_refusals(users)
+    for node in ROLES["storage"]:
+        enter(lab, node, f"sed -i '/^pipeline/s/ {S3_FILTER}//' {PROXY_CONF}; rm /usr/lib/python3/dist-packages/{S3_FILTER}.py")
+        enter(lab, node, "systemctl restart swift-proxy")
+    well(deploy().run(site(lab, EXTERNAL)))
+    check_s3_refusals(users)
+    assert well(deploy_s3().run(users)).changed == ()
+
+
+def test_apache_starts_after_an_update_of_the_dashboard(up: Report, lab: Lab, nr: Nornir) -> None:
+    """dpkg-reconfigure runs the script that each update of the package runs."""
+    enter(lab, "c1", "dpkg-reconfigure --frontend=noninteractive openstack-dashboard-apache")
+    enter(lab, "c1", "systemctl restart apache2")
+    assert enter(lab, "c1", LOGIN_PAGE, AUTHORITY) == "200"
+    assert well(deploy().run(nr)).changed == ()
+
+
+def test_clients_trust_the_ca_after_its_files_were_lost(up: Report, lab: Lab, nr: Nornir) -> None:
+    enter(lab, "c1", f"cp {AUTHORITY} /root/ca.pem; rm -r {AUTHORITY.rpartition('/')[0]}")
+    well(deploy().run(nr))
+    assert enter(lab, "c1", LOGIN_PAGE, "/root/ca.pem") == "200"
+
+
+def test_endpoints_of_every_service_are_put_right(up: Report, lab: Lab) -> None:
     """check_endpoints finds a port without a listener, the port of another service, and Keystone's old port 35357.
 
     With `fix` it corrects the URLs and keeps the endpoints' IDs.
     """
+    nr = site(lab, EXTERNAL, interface="public")
     before = endpoints(nr)
-    controller = address(lab, "c1")
     wrong = {
-        ("glance", "internal"): f"http://{controller}:9293",
-        ("placement", "internal"): f"http://{controller}:9696",
-        ("keystone", "internal"): f"http://{controller}:35357/v3",
+        ("glance", "internal"): f"https://{INTERNAL_NAME}:9293",
+        ("placement", "internal"): f"https://{INTERNAL_NAME}:9696",
+        ("keystone", "internal"): f"https://{INTERNAL_NAME}:35357/v3",
     }
 
     def spoil(c: Any) -> None:
@@ -464,39 +566,10 @@ def test_endpoints_of_every_service_are_put_right(up: Report, nr: Nornir, lab: L
     seen = check_endpoints().run(nr)
     assert seen.exit_code == 1
     said = "\n".join(problem for each in seen.stages for problem in each.problems)
-    assert f"placement internal http://{controller}:9696: the service there is network" in said
+    assert f"placement internal https://{INTERNAL_NAME}:9696: the service there is network" in said
     well(check_endpoints(fix=True).run(nr))
     assert endpoints(nr) == before
     assert well(check_endpoints().run(nr)).changed == ()
-
-
-def booted(name: str) -> Callable[[Any], None]:
-    """Return a function that creates an instance with this name on the fake driver, unless it exists."""
-
-    def look(c: Any) -> None:
-        if c.compute.find_server(name):
-            return
-        image = c.image.find_image("empty") or c.image.create_image(
-            name="empty", disk_format="raw", container_format="bare", data=b"\0" * 1024
-        )
-        flavor = c.compute.find_flavor("small") or c.compute.create_flavor(name="small", ram=64, vcpus=1, disk=1)
-        server = c.compute.create_server(name=name, image_id=image.id, flavor_id=flavor.id, networks="none")
-        c.compute.wait_for_server(server, wait=600)
-
-    return look
-
-
-def deleted(*names: str) -> Callable[[Any], None]:
-    """Return a function that deletes these instances and waits until they are gone."""
-
-    def look(c: Any) -> None:
-        servers = [c.compute.find_server(name) for name in names]
-        for server in servers:
-            c.compute.delete_server(server)
-        for server in servers:
-            c.compute.wait_for_delete(server, wait=600)
-
-    return look
 
 
 # Set the deletion time of all deleted rows 100 days back, in every table.
@@ -518,8 +591,8 @@ def test_deleted_rows_go_for_good(up: Report, nr: Nornir, lab: Lab) -> None:
     A dry run counts the rows. A run with a limit reports that rows remain. A last run changes nothing.
     """
     for number in (1, 2):
-        asked(nr, booted(f"gone{number}"))
-    asked(nr, deleted("gone1", "gone2"))
+        asked(nr, compute_trials.booted(f"gone{number}"))
+    asked(nr, compute_trials.deleted("gone1", "gone2"))
     asked(nr, maintenance_trials.made_and_deleted)
     assert well(purge().run(nr)).changed == ()
     before = [int(word) for word in enter(lab, "c1", LEFT).split()]
@@ -541,71 +614,18 @@ def test_deleted_rows_go_for_good(up: Report, nr: Nornir, lab: Lab) -> None:
     assert (last.changed, last.exit_code) == ((), 0)
 
 
-def test_a_screen_of_an_instance(up: Report, lab: Lab, nr: Nornir) -> None:
-    """console_url names the disabled SPICE as the cause, and deploy_console enables it. The page then works.
-
-    The fake driver has no console server, and console_url reports this. A real SPICE server answers through the proxy.
-    """
-    asked(nr, booted("screen"))
-    try:
-        screen_trials.the_notebooks_error(lab, nr)
-        assert well(deploy_console().run(nr)).changed == ()
-        page = bind(console_url, instance="screen", check_spice=False)
-        report = well(Chain("trial", Stage("console", [page], CLOUD)).run(nr))
-        assert "/spice_auto.html?" in report.value(console_url, "cloud1")
-        report = Chain("trial", Stage("console", [bind(console_url, instance="screen")], CLOUD)).run(nr)
-        assert "The console page works, but the proxy does not reach QEMU" in report.stage("console").host("cloud1").error
-        screen_trials.a_real_server(lab, nr)
-        screen_trials.behind_a_firewall(lab, nr)
-    finally:
-        asked(nr, deleted("screen"))  # other tests count the instances of a compute node
-
-
-def test_two_nodes_that_are_asked_at_one_address(up: Report, lab: Lab, nr: Nornir) -> None:
-    """deploy_console corrects a compute node that has the console address of another one."""
-    screen_trials.a_file_that_was_copied(lab, nr)
-
-
-def test_a_compute_nodes_packages(up: Report, lab: Lab, nr: Nornir) -> None:
-    """The chain patches a compute node with instances, but does not reboot it. The warning names the instances."""
-    compute_trials.patched(lab, nr)
-
-
-def test_a_compute_node_is_emptied(up: Report, nr: Nornir) -> None:
-    """drain_node refuses without free memory on another compute node. A dry run lists the instances that migrate.
-
-    Afterwards the compute node returns to service.
-    """
-    compute_trials.emptied(nr)
-    compute_trials.added(nr)
-
-
-def test_a_compute_node_leaves_and_comes_back(up: Report, lab: Lab, nr: Nornir) -> None:
-    """One compute node replaces another, which disappears from Nova, Placement and Neutron. Then it is added again."""
-    compute_trials.replaced_and_added(lab, nr)
-    compute_trials.somebody_else(nr)
-
-
-def test_a_dead_compute_node_is_evacuated(up: Report, lab: Lab, nr: Nornir) -> None:
-    """A compute node is only evacuated if it is certainly down. It can be added again, or removed."""
-    compute_trials.quick(nr)
-    compute_trials.evacuated(lab, nr)
-    compute_trials.back_from_the_dead(lab, nr)
-    compute_trials.dead_for_good(lab, nr)
-
-
-def test_a_directorys_user_logs_in(up: Report, lab: Lab, tmp_path: Path) -> None:
+def test_a_directorys_user_logs_in(up: Report, lab: Lab) -> None:
     """A user of an LDAP directory logs in to a Keystone domain through TLS."""
     people = {"ldap_domains": {"people": ldap_trials.directory(lab)}}
-    ldap_trials.logs_in(lab, site(lab, tmp_path, {}, keystone=people, neutron={}))
+    ldap_trials.logs_in(lab, site(lab, {}, keystone=people, neutron={}))
 
 
-def test_a_load_balancer_of_the_clouds_own(up: Report, lab: Lab, tmp_path: Path) -> None:
+def test_a_load_balancer_of_the_clouds_own(up: Report, lab: Lab) -> None:
     """deploy_load_balancers creates a load balancer of Octavia. Later runs keep its IDs and change its members in place."""
 
     def wanting(balancer: Mapping[str, object]) -> Nornir:
         wanted = {"projects": {"balanced": octavia_trials.PROJECT}}
-        return site(lab, tmp_path, {}, neutron=wanted, octavia={"load_balancers": {"db": balancer}})
+        return site(lab, {}, neutron=wanted, octavia={"load_balancers": {"db": balancer}})
 
     nr = wanting(octavia_trials.WANTED)
     octavia_trials.outside(nr)
@@ -613,9 +633,9 @@ def test_a_load_balancer_of_the_clouds_own(up: Report, lab: Lab, tmp_path: Path)
     octavia_trials.corrected(wanting({**octavia_trials.WANTED, "members": {"10.3.0.11": 5, "10.3.0.13": 1}}))
 
 
-def test_an_unknown_physical_network_is_refused(up: Report, lab: Lab, tmp_path: Path) -> None:
+def test_an_unknown_physical_network_is_refused(up: Report, lab: Lab) -> None:
     """A provider network on a physical network that no agent maps is refused. Nothing is created."""
-    nr = site(lab, tmp_path, {"public": PUBLIC, "second": {**SECOND, "physical_network": "physnet9"}})
+    nr = site(lab, {"public": PUBLIC, "second": {**SECOND, "physical_network": "physnet9"}})
     report = Chain("trial", Stage("network", [bind(provider_network, network="second")], CLOUD)).run(nr)
     error = report.stage("network").host("cloud1").error
     assert "No agent maps the physical network 'physnet9'" in error

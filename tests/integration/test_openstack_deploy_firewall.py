@@ -10,8 +10,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
 from nornir_stack.tasks import openstack
 from tests.integration.cloud_lab import address, enter, well
-from tests.integration.cloud_site import SETTINGS
-from tests.integration.conftest import nornir
+from tests.integration.cloud_site import own_cloud
 from tests.integration.docker import start_docker
 from tests.unit.scripted import reasons
 
@@ -29,9 +28,9 @@ INSTALL = "apt-get -q update && DEBIAN_FRONTEND=noninteractive apt-get install -
 LISTEN = 'for port; do systemd-run --quiet nc -dlk "$port"; done'
 # Host and port, to the other hosts that may connect.
 EXPECTED = {
-    ("c1", 5672): {"n1", "n2"},
+    ("c1", 5671): {"n1", "n2"},
     ("c1", 443): {"n1", "n2", "stranger"},
-    ("c1", 25672): set(),
+    ("c1", 25671): set(),
     ("n1", 5900): {"c1"},
     ("n2", 5900): {"c1"},
     ("n2", 49152): {"n1"},
@@ -57,7 +56,7 @@ def listen(lab: Lab) -> None:
 
 
 def site(lab: Lab) -> Nornir:
-    return nornir(lab, ROLES, {"defaults": {"openstack": SETTINGS}})
+    return own_cloud(lab, ROLES, {})
 
 
 def find_clients(lab: Lab) -> dict[tuple[str, int], set[str]]:
@@ -80,7 +79,7 @@ def test_only_the_clients_of_a_port_connect(lab: Lab) -> None:
 def test_the_rules_survive_other_firewalls_and_a_boot(lab: Lab) -> None:
     for verb in ("start", "reload", "restart", "stop"):
         enter(lab, "c1", f"systemctl {verb} nftables")
-        assert lab.enter("stranger", "nc", "-z", "-w", "2", address(lab, "c1"), "5672").returncode == 1, verb
+        assert lab.enter("stranger", "nc", "-z", "-w", "2", address(lab, "c1"), "5671").returncode == 1, verb
     enter(lab, "n1", "ufw reload")
     enter(lab, "n2", "systemctl restart firewalld; firewall-cmd --reload")
     assert find_clients(lab) == EXPECTED
@@ -98,11 +97,7 @@ def test_a_member_of_the_database_keeps_its_clients(lab: Lab) -> None:
     enter(lab, "stranger", f"{LISTEN}; ip route add {outside} via {address(lab, 'c1')}", "3306")
     enter(lab, "c1", f"ip address add {outside}/32 dev lo; systemd-run --quiet --unit=client nc -d -s {outside} {member} 3306")
     wait_for(lambda: outside in enter(lab, "stranger", "ss -Htn"), 10, "the client")
-    data = {"openstack": SETTINGS, "galera": {"cluster_name": "t"}, "networks": {"data": {"cidr": str(lab.spec.network)}}}
-    balancer = {"virtual_address": str(lab.spec.network[20]), "listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
-    nr = nornir(
-        lab, {**ROLES, "db": ["stranger"], "loadbalancer": ["stranger"]}, {"defaults": {**data, "loadbalancer": balancer}}
-    )
+    nr = own_cloud(lab, {**ROLES, "db": ["stranger"]}, {})
     assert f"would deny these clients of the database: {outside} (port 3306)" in reasons(openstack.deploy_firewall().run(nr))
 
     enter(lab, "c1", "systemctl stop client")

@@ -17,15 +17,14 @@ from nornir_stack.tasks.site.backups.catalog import DATABASES, Identity, Manifes
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, fetch_databases, save_databases
 from nornir_stack.tasks.site.backups.store import get_store, store_contents
 from nornir_stack.tasks.site.backups.store_access import open_store
-from tests.integration.cloud_lab import cloud, enter, well
-from tests.integration.cloud_site import SETTINGS
+from tests.integration.cloud_lab import enter, well
+from tests.integration.cloud_site import SETTINGS, own_cloud
 from tests.integration.harm import HARMS, harm_file
 from tests.unit.scripted import reasons
 from tests.unit.site.scripted_site import galera_manifest
 
 HOST = hosts("c1")
 OLD, NEW = "20261101T013000Z", "20261102T013000Z"
-BALANCER = {"virtual_address": "10.77.0.100", "listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
 FETCHED = "The test ends after the data."
 SHARED = ("config", "keys")  # all backups need these files
 KINDS = (*SHARED, "index", "data", "tree", DATABASES, "manifest", "seal")  # the last three are snapshots
@@ -45,18 +44,9 @@ class SavedHost:
     """A host with two backups. `files` has the files of each kind that the newer one needs."""
 
     def __init__(self, lab, folder) -> None:
-        roles = {role: ["c1"] for role in ("controller", "db", "loadbalancer", "compute", "network", "ceph")}
+        roles = {role: ["c1"] for role in ("controller", "compute", "network", "ceph")}
         self.lab, self.copy = lab, folder / "store"
-        self.nr = cloud(
-            lab,
-            folder,
-            roles,
-            {
-                "defaults": {"openstack": SETTINGS, "ceph": {"secret": SETTINGS["secret"], "file_size": "20G"}},
-                "db": {"galera": {"cluster_name": "cloud"}},
-                "loadbalancer": {"loadbalancer": BALANCER},
-            },
-        )
+        self.nr = own_cloud(lab, roles, {"defaults": {"ceph": {"secret": SETTINGS["secret"], "file_size": "20G"}}})
         self.store = lab.container("c1").root / get_store(self.nr.inventory).folder[1:]
         well(new_store().run(self.nr))
         self.save(OLD)

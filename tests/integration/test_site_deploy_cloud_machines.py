@@ -25,11 +25,10 @@ from nornir_stack.tasks.vm.hypervisor import cloud_machines
 from nornir_stack.tasks.vm.hypervisor.install import libvirt
 from nornir_stack.tasks.vm.networks import networks
 from nornir_stack.tasks.vm.settings import HYPERVISORS
-from tests.integration.cloud_lab import address, enter, well
+from tests.integration.cloud_lab import TAPS, address, enter, well
 from tests.integration.cluster_lab import measured
 from tests.integration.conftest import nornir
 from tests.integration.scans import neighbour
-from tests.integration.test_site_deploy_cloud_real_instance import TAPS
 from tests.unit.scripted import reasons
 
 if TYPE_CHECKING:

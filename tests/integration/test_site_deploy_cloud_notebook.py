@@ -7,19 +7,18 @@ from __future__ import annotations
 
 import re
 import shutil
-import subprocess
-from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 import pytest
 
 from nornir_stack.cli.init.cloud_files import create_secrets
-from nornir_stack.lab.host_system import wait_for
+from nornir_stack.lab.host_system import run, wait_for
 from tests import ROOT
-from tests.integration.cloud_lab import address, enter, mask_controller_services, well
+from tests.integration.cloud_lab import LIBVIRT, NODE, TAPS, address, enter, mask_controller_services, well
 from tests.integration.cluster_lab import measured
 from tests.integration.one_host import (
     FOLDER,
+    VIRTUAL_IP,
     User,
     answers_ping,
     connect_containers,
@@ -27,10 +26,7 @@ from tests.integration.one_host import (
     prepare_machine,
     replace_vm,
 )
-from tests.integration.test_site_deploy_cloud_ovn import NODE
-from tests.integration.test_site_deploy_cloud_real_instance import LIBVIRT, TAPS
 from tests.unit.reports.browser import DESKTOP, open_browser
-from tests.vm.qemu import free_port
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -42,11 +38,12 @@ pytestmark = [
     pytest.mark.cloud,
     pytest.mark.filterwarnings("ignore::PendingDeprecationWarning"),
 ]
-CONTROLLER = "172.16.99.11"
+CONTROLLER, NAME = "172.16.99.11", "cloud1.internal"
 CONTAINERS = ("controller1", "storage1")
 NICS = {
-    "host1": {"to-control": "control", "to-data": "data", "eno2": "cable"},
-    **{name: {"eth0": "control", "eth1": "data"} for name in CONTAINERS},
+    "host1": {"to-control": "control", "to-data": "data", "to-public": "public", "eno2": "cable"},
+    "controller1": {"eth0": "control", "eth1": "data", "eth2": "public"},
+    "storage1": {"eth0": "control", "eth1": "data"},
     "host2": {"data1": "cable"},
 }
 PAGE = ROOT / "docs/how-to/notebook-cloud.md"
@@ -73,6 +70,8 @@ def user(boot: Callable[..., Lab]) -> Iterator[User]:
         user.edit("hosts", {"openvswitch-switch]": "openvswitch-switch, ovn-host]"})  # saves the emulated network1 five minutes
         user.fit_to_lab()
         user.edit("defaults", {"    workers:": "    compute_driver: qemu\n    workers:"})
+        # Unlike the VM, its container has a NIC in the lab's network, where it would answer ARP.
+        run("ip", "route", "add", user.public(VIRTUAL_IP), "via", address(lab, "host1"))
         yield user
 
 
@@ -93,8 +92,8 @@ def test_the_vms_answer(user: User) -> None:
 def test_an_instance_answers_on_its_floating_ip(user: User) -> None:
     """The machine runs the instance next to its VMs. Nova keeps their memory free. The host key is known before the first login."""
     mask_controller_services(user.lab, "storage1")
-    for name in CONTAINERS:
-        replace_vm(user.lab, name, ("control", "data"))
+    replace_vm(user.lab, "controller1", ("control", "data", "users"))
+    replace_vm(user.lab, "storage1", ("control", "data"))
     connect_containers(user.lab)
     volumes = "    storage:\n      volume_groups:\n        cinder-volumes: {devices: [/dev/disk/by-id/virtio-cinder]}\n"
     user.edit("hosts", {volumes: "", "volume_group: cinder-volumes": "volume_group: cinder-volumes, backend: fake"})
@@ -112,28 +111,23 @@ def test_the_second_run_changes_nothing(user: User) -> None:
 
 
 def test_horizon_the_console_and_swift_in_a_browser(user: User, tmp_path: Path) -> None:
-    """Through an SSH tunnel, admin logs in with the password in secrets/, and sees the instance and its screen."""
-    *ssh, host = user.lab.ssh_command("host1")
-    port = free_port()
-    with subprocess.Popen([*ssh, "-qN", "-D", f"127.0.0.1:{port}", host]) as tunnel, ExitStack() as stack:
-        stack.callback(tunnel.terminate)
-        wait_for(lambda: subprocess.run(["nc", "-z", "127.0.0.1", str(port)], check=False).returncode == 0, 30, "the tunnel")
-        proxy = {"server": f"socks5://127.0.0.1:{port}"}
-        page = stack.enter_context(open_browser()).new_page(**DESKTOP, proxy=proxy, ignore_https_errors=True)
+    """At the public virtual IP, admin logs in with the password in secrets/, and sees the instance and its screen."""
+    with open_browser(f"--host-resolver-rules=MAP {NAME} {user.public(VIRTUAL_IP)}", "--no-proxy-server") as browser:
+        page = browser.new_page(**DESKTOP, ignore_https_errors=True)
         page.set_default_timeout(120_000)
-        page.goto(f"https://{CONTROLLER}/horizon/auth/login/")
+        page.goto(f"https://{NAME}/horizon/auth/login/")
         page.fill("#id_username", "admin")
         page.fill("#id_password", (user.folder / "secrets/admin").read_text().strip())
         page.click("#loginBtn")
         # Horizon starts in any project of the user.
         switch = page.locator("a[href*='/auth/switch/']", has_text="main").first.get_attribute("href")
-        page.goto(f"https://{CONTROLLER}{switch}")
-        page.goto(f"https://{CONTROLLER}/horizon/project/instances/")
+        page.goto(f"https://{NAME}{switch}")
+        page.goto(f"https://{NAME}/horizon/project/instances/")
         page.get_by_role("link", name="instance1").click()
         page.get_by_role("link", name="Console", exact=True).click()
         page.frame_locator("#console_embed").locator("canvas").wait_for()
         page.screenshot(path=tmp_path / "console.png")
-        assert page.goto(f"https://{CONTROLLER}:8443/info").json()["s3api"]
+        assert page.goto(f"https://{NAME}:8443/info").json()["s3api"]
 
 
 def read_block(language: str) -> str:

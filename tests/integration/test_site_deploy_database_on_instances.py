@@ -1,4 +1,4 @@
-"""A Galera cluster with two load balancers on instances of a cloud with OVN, by the command line. The tests build on each other.
+"""`inventory/cloud`, and a Galera cluster with two load balancers on its instances, by the command line. The tests build on each other.
 
 Emulated instances are too slow for this. So Nova uses its fake driver, and three containers are connected to the ports of the
 instances. Their packets pass OVN's DHCP, security groups and router. This machine is the client in the provider network.
@@ -6,9 +6,8 @@ instances. Their packets pass OVN's DHCP, security groups and router. This machi
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -19,12 +18,14 @@ import pytest
 from nornir_stack.cli.main import main
 from nornir_stack.execution.history import list_runs, read_report
 from nornir_stack.lab.host_system import run, wait_for
-from tests.integration.cloud_lab import ADMIN, address, enter, well, write_clouds
-from tests.integration.cloud_site import MASTER
+from nornir_stack.tasks.openstack.services.neutron import OVN_HOST
+from tests import ROOT
+from tests.integration.cloud_lab import ADMIN, enter, mask_controller_services, well
+from tests.integration.cloud_site import MASTER, resolve_names
 from tests.integration.cluster_lab import measured
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from nornir_stack.lab import Lab
     from nornir_stack.results import Report
@@ -61,29 +62,59 @@ def disable_offloads(lab: Lab) -> None:
 
 @pytest.fixture(scope="module")
 def lab(boot: Callable[..., Lab]) -> Lab:
-    nics = {"c1": {"ex1": "outside", **{name: name for name in MEMBERS}}, **{name: {"eth0": name} for name in MEMBERS}}
-    images = {"c1": "cloud", **dict.fromkeys(MEMBERS, "db")}
+    nics = {
+        "c1": {},
+        "n1": {"ex1": "outside", **{name: name for name in MEMBERS}},
+        **{name: {"eth0": name} for name in MEMBERS},
+    }
+    images = {"c1": "cloud", "n1": "cloud", **dict.fromkeys(MEMBERS, "db")}
     lab = boot(*nics, image=images, nics=nics)
     outside = lab.spec.segments["outside"]
     run("ip", "address", "add", "10.77.199.1/24", "dev", outside)
     Path(f"/proc/sys/net/ipv4/conf/{outside}/arp_ignore").write_text("1")
     disable_offloads(lab)
-    enter(lab, "c1", CONSOLES)
+    mask_controller_services(lab, "n1")
+    enter(lab, "n1", CONSOLES)
     for name in MEMBERS:
-        enter(lab, "c1", CONSOLE, name, (lab.spec.state / f"hosts/{name}.pub").read_text().strip())
+        enter(lab, "n1", CONSOLE, name, (lab.spec.state / f"hosts/{name}.pub").read_text().strip())
     return lab
 
 
+def copy_inventory(source: Path, target: Path, changes: dict[str, str]) -> None:
+    for file in source.glob("*.yaml"):
+        text = file.read_text()
+        for old, new in changes.items():
+            text = text.replace(old, new)
+        (target / file.name).write_text(text)
+
+
 @pytest.fixture(scope="module")
-def inventory(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("database")
-    for file in Path(__file__).with_name("cloud_database").iterdir():
-        text = file.read_text().replace("CONTROLLER", address(lab, "c1")).replace("LAB_NETWORK", str(lab.spec.network))
-        (folder / file.name).write_text(text.replace("LAB", str(lab.spec.state)).replace("FOLDER", str(folder)))
+def example(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Copy `inventory/cloud` with the addresses and files of the lab."""
+    folder, state = tmp_path_factory.mktemp("cloud"), "~/.local/state/nornir-stack/lab/cloud"
+    changes = {
+        "10.77.30.": str(lab.spec.network[0]).removesuffix("0"),
+        "203.0.113.": "10.77.199.",
+        "[3306]": "[80, 3307]",
+        f"{state}/secrets": str(folder),
+        state: str(lab.spec.state),
+        "inventory/cloud": str(folder),
+    }
+    copy_inventory(ROOT / "inventory/cloud", folder, changes)
     for name, content in {"master": MASTER, "admin": ADMIN, "vrrp": "vrrp1234", "image": "a disk"}.items():
         (folder / name).write_text(content)
-    write_clouds(lab, folder, https=False)
+        (folder / name).chmod(0o600)
     return folder
+
+
+@pytest.fixture(scope="module")
+def inventory(lab: Lab, example: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """Write the separate inventory of the instances. It uses the public endpoints."""
+    folder = tmp_path_factory.mktemp("database")
+    copy_inventory(Path(__file__).with_name("cloud_database"), folder, {"LAB": str(lab.spec.state), "FOLDER": str(example)})
+    with pytest.MonkeyPatch.context() as patch:
+        resolve_names(lab, patch)
+        yield folder
 
 
 def ports(lab: Lab) -> dict[str, tuple[str, str]]:
@@ -113,15 +144,28 @@ def wait_for_all_members() -> None:
     wait_for(lambda: {member() for _ in range(6)} == set(MEMBERS), 300, "answers of all members")
 
 
+def test_the_example_becomes_a_cloud(example: Path) -> None:
+    """The node gets its packages while the controller is installed. A second run changes nothing."""
+    report = run_chain(example, "site.deploy_cloud")
+    measured(f"site.deploy_cloud: {report.duration:.0f} s")
+    assert any(" n1: download " in line and OVN_HOST in line for line in report.changed)
+    assert not report.stage("neutron.deploy_networks/server").changed  # a restart would take a minute
+    assert run_chain(example, "site.deploy_cloud").changed == ()
+
+
 def test_the_instances_are_hosts(lab: Lab, inventory: Path) -> None:
-    """site.deploy_cloud creates the instances and logs in to them, also to those without a floating IP."""
-    program = Path(sys.executable).with_name("nornir-stack")
-    with subprocess.Popen([program, "run", "site.deploy_cloud", "-i", inventory]) as command:
-        wait_for(lambda: command.poll() is not None or len(ports(lab)) == len(MEMBERS), 1800, "the ports of the instances")
+    """nova.deploy_instances creates the instances and logs in to them, also to those without a floating IP."""
+
+    def plug_in() -> None:
+        wait_for(lambda: len(ports(lab)) == len(MEMBERS), 600, "the ports of the instances")
         for name, (port, mac) in ports(lab).items():
-            enter(lab, "c1", 'ovs-vsctl add-port br-int "$1" -- set interface "$1" "external_ids:iface-id=$2"', name, port)
+            enter(lab, "n1", 'ovs-vsctl add-port br-int "$1" -- set interface "$1" "external_ids:iface-id=$2"', name, port)
             enter(lab, name, BOOT, mac)
-    well(read_report(list_runs()[-1]))
+
+    with ThreadPoolExecutor() as threads:
+        plugged = threads.submit(plug_in)
+        run_chain(inventory, "nova.deploy_instances")
+        plugged.result()
 
 
 def test_a_database_cluster_on_instances(inventory: Path) -> None:
@@ -131,7 +175,7 @@ def test_a_database_cluster_on_instances(inventory: Path) -> None:
     with urllib.request.urlopen(f"http://{PAGE}/", timeout=60) as page:
         assert b"wsrep_cluster_size" in page.read()
     assert run_chain(inventory, "site.deploy_database").changed == ()
-    assert run_chain(inventory, "site.deploy_cloud").changed == ()
+    assert run_chain(inventory, "nova.deploy_instances").changed == ()
 
 
 def test_the_floating_ip_follows_keepalived(lab: Lab) -> None:
@@ -146,8 +190,8 @@ def test_the_floating_ip_follows_keepalived(lab: Lab) -> None:
 
 def test_the_database_returns_after_a_power_cut(lab: Lab, inventory: Path) -> None:
     """The cloud's network, the load balancers and the cluster return without a command."""
-    lab.kill("c1", *MEMBERS)
-    lab.start("c1", *MEMBERS)
+    lab.kill("c1", "n1", *MEMBERS)
+    lab.start("c1", "n1", *MEMBERS)
     disable_offloads(lab)
     wait_for_all_members()
     assert run_chain(inventory, "site.deploy_database").changed == ()

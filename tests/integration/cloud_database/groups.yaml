@@ -1,10 +1,7 @@
-controller: {}
-network: {}
-compute: {}
 cloud: {}
 instance:
   data:
-    instance: {project: main, image: debian, flavor: small}
+    instance: {project: test, image: debian, flavor: small}
 db:
   data:
     galera:
