@@ -30,7 +30,7 @@ from nornir_stack.tasks.site import deploy_cloud
 from tests.integration.tenant_cloud import Cloud, boot_cloud, wait_for_answer
 
 if TYPE_CHECKING:
-    from nornir_stack.execution.events import Event
+    from nornir_stack.results.events import Event
 
 NETWORK = IPv4Network("10.77.253.0/24")
 FLOATING_IP = 100  # in NETWORK

@@ -20,10 +20,10 @@ from typing import TYPE_CHECKING
 
 import nornir_stack
 from nornir_stack.cli.registry import find
-from nornir_stack.command_log import LOGGER
+from nornir_stack.connections.command_log import LOGGER
 
 if TYPE_CHECKING:
-    from nornir_stack.execution.events import Event
+    from nornir_stack.results.events import Event
 
 CHAINS = ("site.deploy_database", "galera.deploy", "loadbalancer.deploy", "web.deploy", "galera.status")
 ROUNDS = 3

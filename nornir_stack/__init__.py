@@ -28,7 +28,7 @@ logging.getLogger("nornir").addHandler(logging.NullHandler())
 
 
 def _redact_record(record: logging.LogRecord) -> bool:
-    from nornir_stack.redaction import redact  # noqa: PLC0415  imported on first use, as all names
+    from nornir_stack.redaction.masking import redact  # noqa: PLC0415  imported on first use, as all names
 
     record.msg, record.args = redact(record.getMessage()), None
     if record.exc_info:

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from nornir_stack.errors import CommandError, SecretError, UsageError
-from nornir_stack.redaction import MASK, redact, redacted_end
+from nornir_stack.errors import NornirStackError, SecretError, UsageError
+from nornir_stack.redaction.masking import MASK, redact, redacted_end
 from nornir_stack.secret import Secret, require_no_placeholder
 
 _MAX_LINE = 2000  # of a command in an error. The cause follows it
@@ -149,3 +149,11 @@ class Output:
         if self.exit_code not in (allowed or (0,)):
             raise CommandError(self)
         return self
+
+
+class CommandError(NornirStackError):
+    """A command ended with an unexpected exit code. `output` is not redacted."""
+
+    def __init__(self, output: Output) -> None:
+        super().__init__(output.summary())
+        self.output = output

@@ -1,18 +1,9 @@
-"""All errors of nornir_stack."""
+"""The errors of nornir_stack. Those that carry a value are next to it: in commands.py and reports/report.py."""
 
-from __future__ import annotations
-
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
-from nornir_stack.redaction import redact
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.commands import Output
-    from nornir_stack.results import Report
+from nornir_stack.redaction.masking import redact
 
 
 class NornirStackError(Exception):
@@ -158,14 +149,6 @@ class WorkerLostError(ConnectionLostError):
     """A Dask worker or its scheduler stopped, or does not answer."""
 
 
-class CommandError(NornirStackError):
-    """A command ended with an unexpected exit code. `output` is not redacted."""
-
-    def __init__(self, output: Output) -> None:
-        super().__init__(output.summary())
-        self.output = output
-
-
 class OutputTooLongError(NornirStackError):
     """A command printed more than its limit, and was ended."""
 
@@ -241,19 +224,3 @@ class LockedError(NornirStackError):
         super().__init__(f"{where} is locked by {holder}.{advice if host else ''}")
         self.where = where
         self.holder = holder
-
-
-class Interrupted(KeyboardInterrupt):
-    """A run or a survey was interrupted (exit code 130). As a KeyboardInterrupt it also stops the script that started it.
-
-    `report` has the results until then. The report of a survey or of `nr.run` has one stage.
-    """
-
-    def __init__(self, report: Report) -> None:
-        super().__init__("interrupted")
-        self.report = report
-
-    def _render_traceback_(self) -> list[str]:
-        """Return what IPython shows in place of a traceback."""
-        kind = "survey" if self.report.chain == "survey" else "run"
-        return [f"The {kind} was interrupted. Its report is `sys.last_value.report`."]

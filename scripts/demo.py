@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING
 from rich.console import Console
 
 import nornir_stack
-from nornir_stack.errors import Interrupted, NornirStackError
+from nornir_stack.errors import NornirStackError
 from nornir_stack.lab import lab_of_inventory
 from nornir_stack.lab.keys import write_keys
 from nornir_stack.reports.progress import show_progress
+from nornir_stack.reports.report import Interrupted, print_report
 from nornir_stack.reports.summary import summary_lines
-from nornir_stack.reports.terminal import print_report
 from nornir_stack.tasks.site import deploy_database
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
 
     from nornir_stack import Chain, Report
-    from nornir_stack.execution.events import Event, Listener
+    from nornir_stack.results.events import Event, Listener
 
 INVENTORY = "inventory"
 AS_ROOT = Path(__file__).with_name("as-root")

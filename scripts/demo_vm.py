@@ -21,7 +21,7 @@ from nornir_stack.lab import host_system as machine
 from nornir_stack.lab import images as trees
 from nornir_stack.lab import lab_of_inventory
 from nornir_stack.lab.keys import create_key_pair
-from nornir_stack.results import Report
+from nornir_stack.reports.report import Report
 from tests.own_python import copy_python
 from tests.vm import image, qemu
 

@@ -53,16 +53,16 @@ _TOPICS = {
     "inventory": "Read an inventory with its errors",
     "node": "Work on a host",
     "commands": "Commands",
-    "chain": "Chains",
-    "cluster": "Clusters",
+    "chains": "Chains",
+    "chains.cluster": "Clusters",
     "arguments": "Arguments of tasks",
-    "dry_run_steps": "Tasks as steps of a dry run",
-    "watching": "Tasks of other plugins",
+    "node.dry_run_steps": "Tasks as steps of a dry run",
+    "changes.watching": "Tasks of other plugins",
     "selection": "Choose hosts",
     "execution": "Read hosts",
     "results": "Results and reports",
     "reports": "Show a run",
-    "alerts": "Report problems once",
+    "notifications": "Report problems once",
     "rollback": "Network changes with a rollback",
     "settings": "Settings",
     "secret": "Secrets",
@@ -72,6 +72,7 @@ _TOPICS = {
     "text": "Texts for people",
     "errors": "Errors",
 }
+_SAME_TOPIC = {"execution.chain_parts": "chains", "reports.report": "results", "reports.survey": "results"}
 _TYPES: dict[Any, str] = {
     Any: "any value",
     str: "text",
@@ -360,9 +361,8 @@ def api() -> Iterator[str]:
     found: dict[str, list[str]] = {topic: [] for topic in _TOPICS}
     for name in dir(nornir_stack):
         value = getattr(nornir_stack, name)
-        module = (settings.__name__ if get_origin(value) is Annotated else value.__module__).split(".")
-        topic = module[1] if len(module) > 1 else ""
-        found["chain" if name == "Run" else topic].append(name)
+        module = settings.__name__ if get_origin(value) is Annotated else value.__module__
+        found[_topic_of(module.removeprefix("nornir_stack").lstrip("."))].append(name)
     for topic, names in found.items():
         yield f"## {_TOPICS[topic]}\n"
         for name in names:
@@ -371,6 +371,12 @@ def api() -> Iterator[str]:
     yield "Import these names from `nornir_stack.testing`. The fixture `ssh_host` gives a test an `SshHost`.\n"
     yield from _public("SshHost", testing.SshHost)
     yield from _public("assert_idempotent", testing.assert_idempotent)
+
+
+def _topic_of(module: str) -> str:
+    """Return the key of `_TOPICS` for a module, which is by default that of its package."""
+    module = _SAME_TOPIC.get(module, module)
+    return module if module in _TOPICS else module.partition(".")[0]
 
 
 def _public(name: str, value: Any) -> Iterator[str]:

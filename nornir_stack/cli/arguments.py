@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_
 lazy from pydantic import PydanticSchemaGenerationError, PydanticUserError, TypeAdapter, ValidationError
 
 from nornir_stack.arguments import Duration, kinds_of, parse_seconds, type_of_default
+from nornir_stack.chains.cluster import Cluster
 from nornir_stack.cli.registry import import_object, search_current_folder
-from nornir_stack.cluster import Cluster
 from nornir_stack.errors import SecretError, UsageError
-from nornir_stack.redaction import redact_line
+from nornir_stack.redaction.masking import redact_line
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Size
 from nornir_stack.signatures import alternatives, signature_of, types_of, without_alias

@@ -10,7 +10,7 @@ lazy import logging
 
 from nornir_stack.cli.output import print_error
 from nornir_stack.errors import UsageError
-lazy from nornir_stack.command_log import LOGGER
+lazy from nornir_stack.connections.command_log import LOGGER
 lazy from nornir_stack.inventory import load
 lazy from nornir_stack.reports.progress import PlainProgress, show_progress
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from nornir.core import Nornir
 
-    from nornir_stack.execution.events import Listener
+    from nornir_stack.results.events import Listener
 
 SHOW_COMMANDS = 2  # -vv
 

@@ -8,14 +8,16 @@ from typing import TYPE_CHECKING, Any
 
 from docstring_parser import DocstringStyle, parse
 
-from nornir_stack.chain import Chain, Check, FunctionChain, Plan, Stage
+from nornir_stack.chains.chain import Chain
+from nornir_stack.chains.functions import FunctionChain
 from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.registry import find, summary
 from nornir_stack.cli.run import build_chain, check_limit, help_text
 from nornir_stack.errors import UsageError
-from nornir_stack.selection import parse_selection
+from nornir_stack.execution.chain_parts import Check, Plan, Stage
+from nornir_stack.selection.selectors import parse_selection
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -24,7 +26,7 @@ if TYPE_CHECKING:
     from nornir.core.inventory import Inventory
 
     from nornir_stack.cli.registry import Entry
-    from nornir_stack.selection import Selector
+    from nornir_stack.selection.selectors import Selector
 
 
 def command(args: Namespace) -> int:

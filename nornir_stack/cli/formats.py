@@ -11,10 +11,11 @@ from xml.etree import ElementTree as ET
 lazy from ruamel.yaml import YAML
 lazy from ruamel.yaml.scalarstring import walk_tree
 
-from nornir_stack.results import Status
+from nornir_stack.results.status import Status
 
 if TYPE_CHECKING:
-    from nornir_stack.results import HostReport, Report
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.report_data import HostReport
 
 _NOT_XML = re.compile("[\ud800-\udfff\ufffe\uffff]")  # redaction has escaped the other forbidden characters
 

@@ -22,9 +22,9 @@ from nornir_stack.inventory.address_drift import address_problems
 from nornir_stack.inventory.address_plan import Uplink, address_plan
 from nornir_stack.inventory.diagram import mermaid
 from nornir_stack.inventory.show import address_owners, own_data
-from nornir_stack.selection import Selector
+from nornir_stack.selection.selectors import Selector
 from nornir_stack.text import did_you_mean
-lazy from nornir_stack.execution.threads import survey
+lazy from nornir_stack.execution.host_runner import survey
 lazy from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
 
 if TYPE_CHECKING:

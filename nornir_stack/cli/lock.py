@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack.changes import RunState
+from nornir_stack.changes.run_state import RunState
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.connections import get_shell
 from nornir_stack.errors import LockedError, NornirStackError
 from nornir_stack.execution import locks
+from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.placement import placement_of
-from nornir_stack.execution.threads import HostRunner
-from nornir_stack.selection import has_shell, hosts
+from nornir_stack.selection.selectors import has_shell, hosts
 
 if TYPE_CHECKING:
     from argparse import Namespace

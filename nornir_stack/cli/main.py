@@ -29,9 +29,9 @@ from nornir_stack.cli.output import (
     wait_for_readers,
 )
 from nornir_stack.cli.parser import build
-from nornir_stack.errors import Interrupted, InventoryError, NornirStackError, UsageError
+from nornir_stack.errors import InventoryError, NornirStackError, UsageError
 from nornir_stack.execution.signals import handled_signals
-from nornir_stack.redaction import redact, redact_line
+from nornir_stack.redaction.masking import redact, redact_line
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
@@ -131,7 +131,8 @@ def report_error(error: BaseException) -> int:
     """Print an error and return the exit code."""
     if isinstance(error, KeyboardInterrupt):
         # An interrupted run has printed its report. A survey has printed nothing.
-        if not (isinstance(error, Interrupted) and error.report.run):
+        report = getattr(error, "report", None)  # of `Interrupted`, whose import would delay the end
+        if report is None or not report.run:
             print_error("interrupted")
         return _INTERRUPTED
     if isinstance(error, InventoryError):

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import LockedError, UsageError
-lazy from nornir_stack.redaction import redact
+lazy from nornir_stack.redaction.masking import redact
 
 if TYPE_CHECKING:
     from collections.abc import Callable

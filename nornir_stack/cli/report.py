@@ -12,12 +12,13 @@ from nornir_stack.execution import history
 from nornir_stack.paths import state_folder
 from nornir_stack.text import did_you_mean
 lazy from nornir_stack.cli.formats import format_report
-lazy from nornir_stack.execution.events import Event
+lazy from nornir_stack.reports.history_pages import build_pages
 lazy from nornir_stack.reports.html import render_page
 lazy from nornir_stack.reports.progress import PlainProgress
-lazy from nornir_stack.reports.site import build_pages
+lazy from nornir_stack.reports.report import print_report
 lazy from nornir_stack.reports.summary import summary_line
-lazy from nornir_stack.reports.terminal import format_start_time, print_report
+lazy from nornir_stack.reports.terminal import format_start_time
+lazy from nornir_stack.results.events import Event
 
 if TYPE_CHECKING:
     from argparse import Namespace

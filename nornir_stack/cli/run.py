@@ -18,15 +18,17 @@ from nornir_stack.cli.common import open_inventory, show_run
 from nornir_stack.cli.formats import format_report
 from nornir_stack.cli.output import check_writable, print_error, print_line, print_result, write_file
 from nornir_stack.cli.registry import find, python_lines
-from nornir_stack.errors import Interrupted, UsageError
+from nornir_stack.errors import UsageError
 from nornir_stack.execution.consent import Answer, Consent
 from nornir_stack.inventory.declared_secrets import hide_declared_secrets
-lazy from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.reports.report import Interrupted
+lazy from nornir_stack.chains.chain import Chain
 lazy from nornir_stack.cli.quiet import run_quietly
+lazy from nornir_stack.execution.chain_parts import Stage, bind
 lazy from nornir_stack.execution.executor import execute, selected_hosts
-lazy from nornir_stack.reports.terminal import print_report
-lazy from nornir_stack.results import Status
-lazy from nornir_stack.selection import all_hosts, parse_selection
+lazy from nornir_stack.reports.report import print_report
+lazy from nornir_stack.results.status import Status
+lazy from nornir_stack.selection.selectors import all_hosts, parse_selection
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -34,9 +36,9 @@ if TYPE_CHECKING:
 
     from nornir.core import Nornir
 
-    from nornir_stack.changes import Change
+    from nornir_stack.changes.log import Change
     from nornir_stack.cli.registry import Entry
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 _WIDTH = 100
 _YES = frozenset({"y", "yes"})

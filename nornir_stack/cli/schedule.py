@@ -16,28 +16,22 @@ from pathlib import Path
 from signal import SIGKILL, SIGTERM
 from typing import TYPE_CHECKING
 
-from nornir_stack.alerts import (
-    Problems,
-    add_to_outage,
-    alert,
-    deliver,
-    has_new_problems,
-    job_lock,
-    only_repeats,
-    open_incidents,
-)
 from nornir_stack.cli.common import require_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.quiet import Outcome, program_path, run_once
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
 from nornir_stack.inventory.common_keys import schedule_settings
-from nornir_stack.notifications import ping
-from nornir_stack.scheduler.files import (
+from nornir_stack.notifications.incident_files import job_lock, open_incidents
+from nornir_stack.notifications.mail_and_chat import ping
+from nornir_stack.notifications.problems import Problems
+from nornir_stack.notifications.when_to_send import add_to_outage, alert, deliver, has_new_problems, only_repeats
+from nornir_stack.scheduler.jobs import fitting_jobs
+from nornir_stack.scheduler.systemd_and_cron import (
     CRONTABS,
     UNITS,
     FileChanges,
-    Site,
+    Schedule,
     crontab_files,
     is_own,
     owner,
@@ -46,7 +40,6 @@ from nornir_stack.scheduler.files import (
     systemd_files,
     unit_name,
 )
-from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.text import did_you_mean, format_duration
 lazy from nornir_stack.cli.parser import build
 
@@ -67,46 +60,46 @@ _PENDING, _INTERRUPTED = 3, 130
 
 def command(args: Namespace) -> int:
     """Run a verb of `schedule`."""
-    site = site_of(Path(args.inventory))
+    schedule = schedule_of(Path(args.inventory))
     require_inventory(args.inventory)
     if args.verb == "run":
-        return _run(site, args)
+        return _run(schedule, args)
     if args.verb == "show":
-        return _show(site)
+        return _show(schedule)
     if args.verb == "remove":
-        return _install(site, (), dry_run=args.dry_run)
-    exit_code = _install(site, _jobs(site), dry_run=args.dry_run)
-    _warn_without_cron(site)
+        return _install(schedule, (), dry_run=args.dry_run)
+    exit_code = _install(schedule, _jobs(schedule), dry_run=args.dry_run)
+    _warn_without_cron(schedule)
     return exit_code
 
 
-def site_of(inventory: Path) -> Site:
+def schedule_of(inventory: Path) -> Schedule:
     """Return how the jobs of an inventory run: with this installation, as the user who called `sudo`."""
     # A link such as `current` stays in the path, so that the jobs follow it.
     path = inventory.resolve() if ".." in inventory.parts else inventory.absolute()
-    return Site(path, os.environ.get("SUDO_USER") or getpass.getuser(), program_path())
+    return Schedule(path, os.environ.get("SUDO_USER") or getpass.getuser(), program_path())
 
 
-def _uses_timers(site: Site) -> bool:
+def _uses_timers(schedule: Schedule) -> bool:
     """Check whether systemd starts the jobs. With an installed crontab it does not, or each job would run twice."""
-    found = read_files(site, CRONTABS)
-    return _BOOTED.is_dir() and site.crontab not in found and not any(is_own(site, text) for text in found.values())
+    found = read_files(schedule, CRONTABS)
+    return _BOOTED.is_dir() and schedule.crontab not in found and not any(is_own(schedule, text) for text in found.values())
 
 
-def _warn_without_cron(site: Site) -> None:
+def _warn_without_cron(schedule: Schedule) -> None:
     """Other packages create /etc/cron.d too, so that folder does not prove that a program reads it."""
-    if not _uses_timers(site) and not any(shutil.which(name, path=_CRON_PATH) for name in ("cron", "crond")):
+    if not _uses_timers(schedule) and not any(shutil.which(name, path=_CRON_PATH) for name in ("cron", "crond")):
         print_line("Warning: no job will start, because this machine does not have cron. Install the package cron.")
 
 
-def _jobs(site: Site) -> tuple[Job, ...]:
+def _jobs(schedule: Schedule) -> tuple[Job, ...]:
     """Return the jobs of an inventory.
 
     Raises:
         InventoryError: The inventory has errors.
         UsageError: `schedule.ping` has an unknown job.
     """
-    inventory = load(site.inventory).require().inventory
+    inventory = load(schedule.inventory).require().inventory
     settings = schedule_settings(inventory)
     jobs = fitting_jobs(inventory, settings)
     names = [job.name for job in jobs]
@@ -118,21 +111,21 @@ def _jobs(site: Site) -> tuple[Job, ...]:
 # Install and remove
 
 
-def _install(site: Site, jobs: tuple[Job, ...], *, dry_run: bool) -> int:
+def _install(schedule: Schedule, jobs: tuple[Job, ...], *, dry_run: bool) -> int:
     """Write the files of these jobs, delete those of all others, and start the new timers."""
-    timers = _uses_timers(site)
+    timers = _uses_timers(schedule)
     folder = UNITS if timers else CRONTABS
     if jobs and not dry_run and not folder.is_dir():
         raise UsageError(f"This machine does not run systemd, and {folder} does not exist. Install the package cron.")
-    wanted = (systemd_files if timers else crontab_files)(site, jobs) if jobs else {}
-    found = read_files(site, folder)
-    changes = plan_files(site, wanted, found)
+    wanted = (systemd_files if timers else crontab_files)(schedule, jobs) if jobs else {}
+    found = read_files(schedule, folder)
+    changes = plan_files(schedule, wanted, found)
     for name in changes.foreign:
         print_line(f"kept {folder / name}: somebody else wrote or changed it. Delete it, and install it again.")
     if dry_run:
         return _show_changes(folder, changes)
     if not changes.write and not changes.delete:
-        print_line("The schedule is up to date." if jobs else f"No jobs of {site.inventory} are installed.")
+        print_line("The schedule is up to date." if jobs else f"No jobs of {schedule.inventory} are installed.")
         return 0
     if timers:
         _stop_timers(changes.delete)
@@ -140,7 +133,7 @@ def _install(site: Site, jobs: tuple[Job, ...], *, dry_run: bool) -> int:
     if timers:
         _start_timers([name for name in changes.write if name.endswith(".timer")], found)
     if jobs:
-        print_line(f"{len(jobs)} jobs run as the user {site.user}. `nornir-stack schedule show` lists them.")
+        print_line(f"{len(jobs)} jobs run as the user {schedule.user}. `nornir-stack schedule show` lists them.")
     return 0
 
 
@@ -194,22 +187,25 @@ def _systemctl(*words: str) -> str:
 # Show
 
 
-def _show(site: Site) -> int:
-    jobs = _jobs(site)
-    timers = _uses_timers(site)
-    installed = read_files(site, UNITS if timers else CRONTABS)
-    site = next((replace(site, inventory=Path(owner(text))) for text in installed.values() if is_own(site, text)), site)
+def _show(schedule: Schedule) -> int:
+    jobs = _jobs(schedule)
+    timers = _uses_timers(schedule)
+    installed = read_files(schedule, UNITS if timers else CRONTABS)
+    schedule = next(
+        (replace(schedule, inventory=Path(owner(text))) for text in installed.values() if is_own(schedule, text)),
+        schedule,
+    )
     for job in jobs:
-        name = f"{unit_name(site, job)}.timer" if timers else site.crontab
+        name = f"{unit_name(schedule, job)}.timer" if timers else schedule.crontab
         when = (_next_start(name) if timers else f"at {job.cron}") if name in installed else "not installed"
         print_line(f"{job.name:13} {when:36} {job.summary}")
         for step in job.steps:
             print_line(f"{'':13} {' '.join([step.command, step.chain, *step.words])}")
-        for part, incident in open_incidents(_history(site, job.name)).items():
+        for part, incident in open_incidents(_history(schedule, job.name)).items():
             print_line(f"{'':13} problem since {incident.started}: {part}: {incident.lines[0]}")
     if not installed:
         print_line("\nTo install the jobs: sudo nornir-stack schedule install")
-    _warn_without_cron(site)
+    _warn_without_cron(schedule)
     return 0
 
 
@@ -221,20 +217,20 @@ def _next_start(timer: str) -> str:
 # Run
 
 
-def _history(site: Site, job: str) -> str:
-    return f"{site.name}-{job}"
+def _history(schedule: Schedule, job: str) -> str:
+    return f"{schedule.name}-{job}"
 
 
-def _run(site: Site, args: Namespace) -> int:
+def _run(schedule: Schedule, args: Namespace) -> int:
     """Run all steps of a job, and report what is new in one message.
 
     If a step has failed, the exit code is 1 and no ping is sent, even if the problem was reported before.
     """
-    history = _history(site, args.job)
-    loaded = load(site.inventory)
+    history = _history(schedule, args.job)
+    loaded = load(schedule.inventory)
     settings = schedule_settings(loaded.inventory)  # usually also known if the inventory has errors
     errors = ("The inventory has errors:", *map(str, loaded.problems)) if loaded.problems else ()
-    check = f"{shlex.quote(site.program)} inventory check --inventory {shlex.quote(str(site.inventory))}"
+    check = f"{shlex.quote(schedule.program)} inventory check --inventory {shlex.quote(str(schedule.inventory))}"
     found = {"inventory": Problems(errors, (check,))}
     jobs = {job.name: job for job in fitting_jobs(loaded.inventory, settings)}
     if not errors and args.job not in jobs:
@@ -242,53 +238,53 @@ def _run(site: Site, args: Namespace) -> int:
     with job_lock(history):
         has_failed = True
         if not errors:
-            problems, has_failed = _run_steps(site, jobs[args.job], history)
+            problems, has_failed = _run_steps(schedule, jobs[args.job], history)
             found |= problems
-        parts, send = _named(site, found), partial(deliver, settings)
+        parts, send = _named(schedule, found), partial(deliver, settings)
         if not errors and args.job != _STATUS and _STATUS in jobs and has_new_problems(history, parts):
-            parts = _without_incident(site, jobs[_STATUS], jobs[args.job], parts, send)
+            parts = _without_incident(schedule, jobs[_STATUS], jobs[args.job], parts, send)
         alert(history, parts, send)
         if args.job in settings.ping and not has_failed:
             ping(settings.ping[args.job])
     return 1 if has_failed else 0
 
 
-def _named(site: Site, found: Mapping[str, Problems]) -> dict[str, Problems]:
-    return {f"{site.name} {part}": problems for part, problems in found.items()}
+def _named(schedule: Schedule, found: Mapping[str, Problems]) -> dict[str, Problems]:
+    return {f"{schedule.name} {part}": problems for part, problems in found.items()}
 
 
 def _without_incident(
-    site: Site, status: Job, job: Job, parts: dict[str, Problems], send: Callable[[str], None]
+    schedule: Schedule, status: Job, job: Job, parts: dict[str, Problems], send: Callable[[str], None]
 ) -> dict[str, Problems]:
     """Return the parts that a job may report. If a service or a member is down, only the job `status` has the right advice.
 
     That job may not have noticed the incident yet, so its steps run now.
     """
-    history = _history(site, status.name)
-    status_problems, _ = _run_steps(site, status, history)
-    found = _named(site, status_problems)
+    history = _history(schedule, status.name)
+    status_problems, _ = _run_steps(schedule, status, history)
+    found = _named(schedule, status_problems)
     if any(problems.is_outage for problems in found.values()):
         alert(history, found, send)
-        add_to_outage(history, [part.removeprefix(f"{site.name} ") for part, problems in parts.items() if problems.lines])
+        add_to_outage(history, [part.removeprefix(f"{schedule.name} ") for part, problems in parts.items() if problems.lines])
         return {part: problems for part, problems in parts.items() if not problems.lines}
 
     if not any(problems.lines for problems in found.values()):
         return parts
     alert(history, found, send)
-    known = open_incidents(_history(site, job.name))
+    known = open_incidents(_history(schedule, job.name))
     # Work that was not done, such as a backup, is a separate problem.
-    work = {f"{site.name} {step.chain}" for step in job.steps if step.command == "run" and not step.optional}
+    work = {f"{schedule.name} {step.chain}" for step in job.steps if step.command == "run" and not step.optional}
     return {part: now for part, now in parts.items() if part in work or not only_repeats(known.get(part), now, found.values())}
 
 
-def _run_steps(site: Site, job: Job, history: str) -> tuple[dict[str, Problems], bool]:
+def _run_steps(schedule: Schedule, job: Job, history: str) -> tuple[dict[str, Problems], bool]:
     """Return the problems of each chain, and whether the job has failed."""
     found: dict[str, Problems] = {}
     has_failed = False
     with _time_limit(job.timeout) as expired:
         for step in job.steps:
             try:
-                outcome = run_once(_options(site, step), history, solution=step.solution)
+                outcome = run_once(_options(schedule, step), history, solution=step.solution)
             except KeyboardInterrupt:  # between two runs
                 if not expired.is_set():
                     raise
@@ -307,9 +303,9 @@ def _run_steps(site: Site, job: Job, history: str) -> tuple[dict[str, Problems],
     return found, has_failed
 
 
-def _options(site: Site, step: Step) -> Namespace:
+def _options(schedule: Schedule, step: Step) -> Namespace:
     wait = ["--wait", str(_WAIT_SECONDS)] if step.command == "run" and not step.optional else []
-    return build().parse_args([step.command, step.chain, *step.words, "--inventory", str(site.inventory), *wait])
+    return build().parse_args([step.command, step.chain, *step.words, "--inventory", str(schedule.inventory), *wait])
 
 
 @contextmanager

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
-lazy from nornir_stack.execution.threads import survey
+lazy from nornir_stack.execution.host_runner import survey
 lazy from nornir_stack.inventory.writer import format_yaml
 lazy from nornir_stack.tasks.openstack.cloud import CLOUD
 lazy from nornir_stack.tasks.openstack.nova.declared import declared_instances

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any, cast
 from nornir.core.exceptions import ConnectionNotOpen
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
-from nornir_stack.changes import SLOT
+from nornir_stack.changes.run_state import SLOT
+from nornir_stack.changes.watching import WatchedConnections, watched
 from nornir_stack.commands import command
 from nornir_stack.connections.passwords import hide_passwords
 from nornir_stack.connections.routes import find_jump_hosts, jump_hosts_of, learned_keys_file
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, TimedOutError, UsageError
-from nornir_stack.selection import has_shell
-from nornir_stack.watching import WatchedConnections, watched
+from nornir_stack.selection.selectors import has_shell
 
 if TYPE_CHECKING:
     import socket

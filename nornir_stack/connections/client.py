@@ -8,7 +8,7 @@ from functools import partial
 from types import FunctionType
 from typing import TYPE_CHECKING, ClassVar
 
-from nornir_stack.command_log import send_logged
+from nornir_stack.connections.command_log import send_logged
 from nornir_stack.secret import require_no_placeholder, sending
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from nornir.core.inventory import Host
 
-from nornir_stack.redaction import remember_secret
+from nornir_stack.redaction.masking import remember_secret
+from nornir_stack.redaction.spellings import MIN_LENGTH
 from nornir_stack.secret import Secret
-from nornir_stack.spellings import MIN_LENGTH
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -15,7 +15,7 @@ import asyncssh
 from nornir.core.configuration import DEFAULT_SSH_CONFIG, Config
 
 from nornir_stack.caching import shared_cache
-from nornir_stack.changes import SLOT
+from nornir_stack.changes.run_state import SLOT
 from nornir_stack.connections.event_loop import get_loop, run_in_loop
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.connections.shell.connection import ShellConnection

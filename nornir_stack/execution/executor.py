@@ -7,22 +7,24 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from nornir_stack.chain import Chain, FunctionChain, Stage, batches
-from nornir_stack.changes import Answers, RunState
+from nornir_stack.changes.run_state import Answers, RunState
 from nornir_stack.connections.passwords import hide_inventory_passwords
-from nornir_stack.errors import Interrupted, LockedError, NornirStackError, UsageError
+from nornir_stack.errors import LockedError, NornirStackError, UsageError
 from nornir_stack.execution import locks
-from nornir_stack.execution.chain_run import ChainRun
-from nornir_stack.execution.events import Emitter
+from nornir_stack.execution.chain_parts import ChainData, Stage, batches
+from nornir_stack.execution.chain_run import ChoosesSteps, run_chain
 from nornir_stack.execution.history import new_run
+from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.execution.nesting import IS_IN_RUN, require_no_outer_run
 from nornir_stack.execution.requirements import require_installed
+from nornir_stack.execution.run_context import RunContext
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
-from nornir_stack.execution.threads import HostRunner
-from nornir_stack.results import Report, unreached_hosts
-from nornir_stack.selection import Selector, parse_selection
-from nornir_stack.unfiltered import filter_of, unfiltered
+from nornir_stack.reports.report import Interrupted, Report
+from nornir_stack.results.events import Emitter
+from nornir_stack.results.report_data import unreached_hosts
+from nornir_stack.selection.selectors import Selector, parse_selection
+from nornir_stack.selection.unfiltered import filter_of, unfiltered
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -30,11 +32,11 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
 
     from nornir_stack.execution.consent import Consent
-    from nornir_stack.execution.events import Listener
+    from nornir_stack.results.events import Listener
 
 
 def execute(
-    chain: Chain,
+    chain: ChainData,
     nr: Nornir,
     *,
     dry_run: bool = False,
@@ -62,7 +64,7 @@ def execute(
     emit = Emitter((record.listener, *listeners))
     state.consent = partial(consent.require, state, emit) if consent else None
     owner = locks.lock_owner(record.run, chain.name)
-    run = ChainRun(
+    run = RunContext(
         HostRunner(nr, state), emit, only, owner, takes_locks=chain.locks and not dry_run, lock_timeout=wait, ask=ask
     )
     started, clock = time.time(), time.monotonic()
@@ -73,7 +75,7 @@ def execute(
         outside = IS_IN_RUN.set(True)
         try:
             run.lock(acting)
-            if run.run_chain(chain, ""):
+            if run_chain(run, chain, ""):
                 run.require_hosts_in_limit()
         except Exception as problem:  # the report of what was done is more important than the error
             if not isinstance(problem, NornirStackError) and not run.stages:
@@ -125,13 +127,13 @@ def _limit_of(nr: Nornir, limit: str | Selector | None) -> Selector | None:
     return limit or filtered
 
 
-def selected_hosts(chain: Chain, nr: Nornir) -> tuple[str, ...]:
+def selected_hosts(chain: ChainData, nr: Nornir) -> tuple[str, ...]:
     """List the hosts that a chain names before it runs. Raise UsageError if a part does not fit the inventory."""
-    if isinstance(chain, FunctionChain):
+    if isinstance(chain, ChoosesSteps):
         return chain.hosts.resolve(nr.inventory)
     wanted: set[str] = set()
     for part in chain.parts:
-        if isinstance(part, Chain):
+        if isinstance(part, ChainData):
             wanted.update(selected_hosts(part, nr))
         else:
             wanted.update(part.hosts.resolve(nr.inventory))

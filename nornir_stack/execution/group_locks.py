@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from nornir_stack.entry_points import entry_points
 from nornir_stack.execution.guards import GROUP
 from nornir_stack.execution.locks import inventory_lock
-from nornir_stack.peers import ALWAYS_PEERS, HYPERVISOR, clusters_of, peer_groups
-from nornir_stack.selection import has_shell
+from nornir_stack.selection.peers import ALWAYS_PEERS, HYPERVISOR, clusters_of, peer_groups
+from nornir_stack.selection.selectors import has_shell
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.entry_points import entry_points
-from nornir_stack.peers import HYPERVISOR, clusters_of
+from nornir_stack.selection.peers import HYPERVISOR, clusters_of
 from nornir_stack.settings import data_layers
 
 if TYPE_CHECKING:
@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
     from nornir.core.inventory import Host, Inventory
 
-    from nornir_stack.chain import Check
-    from nornir_stack.peers import GuardedCluster
+    from nornir_stack.execution.chain_parts import Check
+    from nornir_stack.selection.peers import GuardedCluster
 
 GROUP = "nornir_stack.guards"
 

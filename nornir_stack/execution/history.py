@@ -19,13 +19,14 @@ from pydantic_core import to_jsonable_python
 
 from nornir_stack.errors import UsageError
 from nornir_stack.paths import state_folder
-from nornir_stack.results import Report, summarize
+from nornir_stack.reports.report import Report
+from nornir_stack.reports.summary import plain_summary_line
 from nornir_stack.stored_formats import StoredFormat
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from nornir_stack.execution.events import Event
+    from nornir_stack.results.events import Event
 
 MAX_RUNS = 500  # and as many dry runs, and as many runs of each scheduled job
 _CHAIN_BYTES = 100  # the name of a folder has at most 255 bytes, with the time and the job
@@ -70,7 +71,7 @@ class RunRecord:
         with self.tolerate_disk_errors("the report"):
             part.write_text(report.to_json(indent=None), encoding="utf-8")
             part.replace(self.folder / "report.json")
-            (self.folder / _SUMMARY).write_text(f"{summarize(report)}\n", encoding="utf-8", errors="backslashreplace")
+            (self.folder / _SUMMARY).write_text(f"{plain_summary_line(report)}\n", encoding="utf-8", errors="backslashreplace")
 
     @contextmanager
     def tolerate_disk_errors(self, what: str) -> Iterator[None]:

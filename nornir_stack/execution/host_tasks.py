@@ -12,17 +12,9 @@ from typing import TYPE_CHECKING, Any
 from nornir.core.exceptions import NornirSubTaskError
 from nornir.core.task import Result as NornirResult
 
-from nornir_stack.chain import Chain, Stage
-from nornir_stack.changes import (
-    Change,
-    ChangeLog,
-    RunState,
-    change_log_of,
-    deadline_of,
-    join_diffs,
-    set_deadline,
-    start_change_log,
-)
+from nornir_stack.changes.deadlines import deadline_of, set_deadline
+from nornir_stack.changes.log import Change, ChangeLog, change_log_of, join_diffs, start_change_log
+from nornir_stack.changes.run_state import RunState
 from nornir_stack.errors import (
     CancelledError,
     ConnectError,
@@ -34,18 +26,21 @@ from nornir_stack.errors import (
     UnwatchedError,
     UsageError,
 )
+from nornir_stack.execution.chain_parts import ChainData, Stage
 from nornir_stack.execution.placement import THIS_MACHINE, Placement
 from nornir_stack.node.transfer_progress import ON_PROGRESS
-from nornir_stack.redaction import redact
-from nornir_stack.results import Attempt, HostReport, Result, Status, TaskReport, function_name, worst_status
+from nornir_stack.redaction.masking import redact
+from nornir_stack.results.report_data import Attempt, HostReport, TaskReport
+from nornir_stack.results.status import Status, worst_status
+from nornir_stack.results.task_result import Result, function_name
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from nornir.core.task import Task
 
-    from nornir_stack.chain import BoundTask
-    from nornir_stack.execution.events import Emitter
+    from nornir_stack.execution.chain_parts import BoundTask
+    from nornir_stack.results.events import Emitter
 
 _MAX_PAUSE = 8.0
 _ONLY_CHAINS_INCLUDE = "A task cannot run a chain or a stage. Write a chain function, and call run.include()."
@@ -187,7 +182,7 @@ def call_with_changes(task: Task, call: Callable[[], object]) -> NornirResult:
     """Call the function of a task. Nornir's results then have all changes, even if it returns a plain value or raises."""
     try:
         value = call()
-        if isinstance(value, (Chain, Stage)):
+        if isinstance(value, (ChainData, Stage)):
             raise UsageError(f"{task.name} returned '{value.name}' without running it. {_ONLY_CHAINS_INCLUDE}")  # noqa: TRY301
     except BaseException:  # Nornir makes the result of the error, without changes
         if change_log_of(task).changes:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, TextIO
 from nornir_stack.connections import acquire_lock, release_lock
 from nornir_stack.errors import CancelledError, LockedError, NornirStackError
 from nornir_stack.paths import state_folder
-from nornir_stack.selection import has_shell
+from nornir_stack.selection.selectors import has_shell
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

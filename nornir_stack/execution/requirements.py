@@ -13,11 +13,11 @@ if TYPE_CHECKING:
 
     from nornir.core.inventory import Inventory
 
-    from nornir_stack.chain import Chain
     from nornir_stack.connections.client import Client
+    from nornir_stack.execution.chain_parts import ChainData
 
 
-def require_installed(chain: Chain, inventory: Inventory) -> None:
+def require_installed(chain: ChainData, inventory: Inventory) -> None:
     """Raise UsageError if a Python package or a program that the chain needs is missing on this machine."""
     hosts = [host for host in inventory.hosts.values() if not host.get("skip")]
     kinds = {host.get("connection") for host in hosts} | {group.name for host in hosts for group in host.extended_groups()}

@@ -11,21 +11,28 @@ from nornir.core.exceptions import NornirSubTaskError
 from nornir.plugins.runners import ThreadedRunner
 
 from nornir_stack.arguments import check_texts
-from nornir_stack.chain import require_task
-from nornir_stack.changes import Change, Deadline, RunState, deadline_of
-from nornir_stack.errors import CancelledError, DryRunUnknownError, Interrupted, LockedError
+from nornir_stack.changes.deadlines import Deadline, deadline_of
+from nornir_stack.changes.log import Change
+from nornir_stack.changes.run_state import RunState
+from nornir_stack.changes.turns import Turns
+from nornir_stack.errors import CancelledError, DryRunUnknownError, LockedError
 from nornir_stack.execution import locks
-from nornir_stack.execution.chain_run import ChainRun
-from nornir_stack.execution.events import Emitter
+from nornir_stack.execution.chain_parts import require_task
+from nornir_stack.execution.checks import give_turns
+from nornir_stack.execution.host_runner import MAX_WORKERS, HostRunner
 from nornir_stack.execution.host_tasks import call_with_changes, innermost_error, list_results, mark_as_unknown, task_report
 from nornir_stack.execution.nesting import require_no_outer_run
+from nornir_stack.execution.run_context import RunContext
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
 from nornir_stack.execution.subtasks import accepts_dry_run
-from nornir_stack.execution.threads import MAX_WORKERS, DeadlineRunner, HostRunner
-from nornir_stack.execution.turns import Turns
+from nornir_stack.execution.threads import DeadlineRunner
 from nornir_stack.node.unfinished_writes import call_task
-from nornir_stack.results import HostReport, Report, Result, StageReport, Status
-from nornir_stack.unfiltered import unfiltered
+from nornir_stack.reports.report import Interrupted, Report
+from nornir_stack.results.events import Emitter
+from nornir_stack.results.report_data import HostReport, StageReport
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
+from nornir_stack.selection.unfiltered import unfiltered
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -69,8 +76,8 @@ class StackRunner:
         require_task(task.task)
         check_texts(task.task, arguments)
         state.failed_hosts = set(whole.data.failed_hosts)
-        engine = ChainRun(HostRunner(whole, state), Emitter(()), None, locks.lock_owner("nr.run", task.name))
-        calls = _Calls(engine, task.task, [host.name for host in hosts])
+        context = RunContext(HostRunner(whole, state), Emitter(()), None, locks.lock_owner("nr.run", task.name))
+        calls = _Calls(context, task.task, [host.name for host in hosts])
         state.turns = Turns(calls.give_turns)
 
         watched = task.copy()
@@ -78,12 +85,12 @@ class StackRunner:
         watched.nornir = Nornir(whole.inventory, whole.config, state, whole.processors, self)
         start_deadline = partial(Deadline, aborted=state.aborted)
         runner = DeadlineRunner(self.num_workers, start_deadline, state.aborted, set(calls.hosts), state.turns)
-        with SignalHandler(state, engine.emit):
+        with SignalHandler(state, context.emit):
             try:
                 results = runner.run(watched, hosts)
             finally:
                 state.turns = None
-                engine.unlock()
+                context.unlock()
         if state.stop.is_set():
             hide_traceback()
             raise Interrupted(_report_of(results, dry_run=state.dry_run))
@@ -111,16 +118,16 @@ def is_closing(task: Task) -> bool:
 class _Calls:
     """The calls of one task function on the hosts of one `nr.run`."""
 
-    engine: ChainRun
+    context: RunContext
     function: Callable[..., Any]
     hosts: list[str]
     succeeded: set[str] = field(default_factory=set)
 
     def call(self, task: Task, /, **arguments: Any) -> NornirResult:
         """Call the function on one host. The result has all changes, even if the function returns a plain value or raises."""
-        if why := self.engine.skip_reason(task.host.name):
+        if why := self.context.skip_reason(task.host.name):
             return Result(task.host, None, skipped=why.removeprefix("skipped: "))
-        if self.engine.state.stop.is_set():
+        if self.context.state.stop.is_set():
             raise CancelledError("The run was interrupted before this task.")
         deadline_of(task).lock = partial(self._lock, task.host)
         result = call_with_changes(task, partial(self._result_of, task, arguments))
@@ -140,15 +147,15 @@ class _Calls:
 
     def _lock(self, host: Host) -> None:
         """Lock a host before a change. Tasks that only read, and those of plugins, may have no shell to take a lock with."""
-        engine = self.engine
-        if host.name in engine.locked_hosts:
+        context = self.context
+        if host.name in context.locked_hosts:
             return
-        engine.lock_attempts[host.name] = None
-        if holder := locks.lock_host(host, engine.nr.config, engine.owner):
+        context.lock_attempts[host.name] = None
+        if holder := locks.lock_host(host, context.nr.config, context.owner):
             raise LockedError(host.name, holder, host=host.name)
-        engine.locked_hosts.add(host.name)
+        context.locked_hosts.add(host.name)
 
     def give_turns(self, turns: Turns) -> None:
         succeeded = self.succeeded - turns.failed
         failed = [name for name in self.hosts if name in turns.admitted and name not in succeeded]
-        self.engine.give_turns(turns, "", self.hosts, failed=failed, is_stopping=self.engine.state.stop.is_set())
+        give_turns(self.context, turns, "", self.hosts, failed=failed, is_stopping=self.context.state.stop.is_set())

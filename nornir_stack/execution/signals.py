@@ -8,13 +8,13 @@ import sys
 import threading
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack.errors import Interrupted
+lazy from nornir_stack.reports.report import Interrupted
 
 if TYPE_CHECKING:
     from types import FrameType, TracebackType
 
-    from nornir_stack.changes import RunState
-    from nornir_stack.execution.events import Emitter
+    from nornir_stack.changes.run_state import RunState
+    from nornir_stack.results.events import Emitter
 
 _EXIT_CODE = 130  # as shells report SIGINT
 

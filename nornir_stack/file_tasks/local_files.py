@@ -12,7 +12,7 @@ from functools import cached_property
 
 from nornir_stack.caching import shared_cache
 from nornir_stack.errors import UsageError
-from nornir_stack.redaction import contains_secret
+from nornir_stack.redaction.masking import contains_secret
 from nornir_stack.remote_files.states import DIFF_BYTES
 
 _COPIED_RIGHTS = 0o755  # the umask of this machine must not let others write on a host

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.roles import EVERYONE, known_roles
 from nornir_stack.inventory.writer import InventoryData, format_yaml, to_host_names
-from nornir_stack.redaction import redact_lines
+from nornir_stack.redaction.masking import redact_lines
 from nornir_stack.text import join_words
 from nornir_stack.values import parse_port
 

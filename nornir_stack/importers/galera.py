@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.errors import UsageError
-from nornir_stack.execution.threads import survey
+from nornir_stack.execution.host_runner import survey
 from nornir_stack.importers.temporary import open_temporary
 from nornir_stack.inventory.writer import InventoryData, to_host_names
-from nornir_stack.selection import all_hosts, role
+from nornir_stack.selection.selectors import all_hosts, role
 from nornir_stack.settings import merge_data
 from nornir_stack.tasks.galera.adopt import missing_settings, read_running_config, split_shared
 from nornir_stack.tasks.galera.setup.discover import ClusterServer, cluster_server
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
 _ROUNDS = 3  # a setting can change the defaults of others
 _NOTE = (

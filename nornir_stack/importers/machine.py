@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack.commands import read_script, sh
 from nornir_stack.errors import ConnectError
-from nornir_stack.execution.threads import survey
+from nornir_stack.execution.host_runner import survey
 from nornir_stack.importers.temporary import open_temporary
 from nornir_stack.inventory.writer import InventoryData
 from nornir_stack.node import Node
-from nornir_stack.selection import all_hosts
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.networking.state.observe import read_network
 from nornir_stack.tasks.networking.uplink_settings import can_join_bridge, dhcp_addresses, list_wireless_nics
 from nornir_stack.tasks.vm.hypervisor.kvm import read_kvm
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
     from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
     from nornir_stack.tasks.vm.hypervisor.kvm import KvmState
 

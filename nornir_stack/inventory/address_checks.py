@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv6Address
 from typing import TYPE_CHECKING
 
 from nornir_stack.inventory.roles import has_role
-from nornir_stack.selection import role
+from nornir_stack.selection.selectors import role
 from nornir_stack.settings import AddressClaim, join_path
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import as_address

@@ -12,8 +12,8 @@ from nornir_stack import validation as schema
 from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import EVERYONE, Roles, settings_keys
 from nornir_stack.inventory.yaml_source import Source
-from nornir_stack.peers import ALWAYS_PEERS
 from nornir_stack.secret import Secret
+from nornir_stack.selection.peers import ALWAYS_PEERS
 from nornir_stack.settings import AbsolutePath, NonNegativeInt, PositiveInt, Text, matching
 from nornir_stack.text import did_you_mean, near_miss
 from nornir_stack.values import parse_switch

@@ -8,7 +8,7 @@ from nornir.core.plugins.connections import CONNECTIONS_PLUGIN_PATH, ConnectionP
 
 from nornir_stack import validation as schema
 from nornir_stack.entry_points import entry_points
-from nornir_stack.redaction import is_secret_key
+from nornir_stack.redaction.masking import is_secret_key
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Port, Seconds, Text
 from nornir_stack.text import did_you_mean, near_miss

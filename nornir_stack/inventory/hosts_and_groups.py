@@ -15,10 +15,10 @@ from nornir_stack.inventory.connection_options import convert_extras, option_pro
 from nornir_stack.inventory.limits import MAX_DEPTH, MAX_INHERITED_GROUPS, find_overgrown_group
 from nornir_stack.inventory.spelling import similar_files
 from nornir_stack.inventory.yaml_source import Problem, Source, read_source
+from nornir_stack.redaction.spellings import MIN_LENGTH
 from nornir_stack.secret import Secret, is_reference
-from nornir_stack.selection import DeclaredGroups
+from nornir_stack.selection.selectors import DeclaredGroups
 from nornir_stack.settings import Port, Text, join_path
-from nornir_stack.spellings import MIN_LENGTH
 from nornir_stack.text import did_you_mean, near_miss
 from nornir_stack.values import parse_host, parse_port
 

@@ -20,7 +20,7 @@ from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import InventoryError
 from nornir_stack.inventory.hosts_and_groups import FILE_NAMES, DataKeys, Sources, read_sources
 from nornir_stack.inventory.yaml_source import Problem, Source, read_source
-from nornir_stack.redaction import redact
+from nornir_stack.redaction.masking import redact
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.yaml_source import Problem
-from nornir_stack.redaction import PRIVATE_KEY_MARKER, is_harmless_value
+from nornir_stack.redaction.masking import PRIVATE_KEY_MARKER, is_harmless_value
 from nornir_stack.validation import PLAIN_SECRET
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from nornir.core.inventory import ConnectionOptions
 
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import InventoryError
-from nornir_stack.selection import ROLE_ENTRY_POINTS
+from nornir_stack.selection.selectors import ROLE_ENTRY_POINTS
 from nornir_stack.settings import AddressClaim, Settings, settings_of, validate_settings
 from nornir_stack.values import as_address
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.connections import login_parameters
 from nornir_stack.connections.routes import RoutedDefaults, choose_jump_hosts, declared_jump_host
 from nornir_stack.inventory.roles import declared_names
-from nornir_stack.selection import has_shell
+from nornir_stack.selection.selectors import has_shell
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import as_address
 

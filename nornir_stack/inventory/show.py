@@ -12,7 +12,7 @@ from nornir_stack.connections.routes import jump_hosts_of
 from nornir_stack.inventory.address_plan import AddressOwner
 from nornir_stack.inventory.common_keys import data_keys
 from nornir_stack.inventory.roles import classes_of
-from nornir_stack.redaction import MASK, redact, redact_lines
+from nornir_stack.redaction.masking import MASK, redact, redact_lines
 from nornir_stack.secret import Secret
 from nornir_stack.settings import join_path, settings_of
 from nornir_stack.values import as_address

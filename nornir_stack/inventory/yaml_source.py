@@ -18,7 +18,7 @@ from ruamel.yaml.resolver import VersionedResolver
 from nornir_stack.errors import LaterFormatError, SecretError
 from nornir_stack.inventory import limits, spelling
 from nornir_stack.inventory.yaml_numbers import register_written_numbers
-from nornir_stack.redaction import MASK, is_secret_key
+from nornir_stack.redaction.masking import MASK, is_secret_key
 from nornir_stack.secret import Secret
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size

@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import vm_image
 from nornir_stack.errors import UsageError
+from nornir_stack.lab import debian_files
 from nornir_stack.lab.host_system import LabError, remove, run, unmount
 
 if TYPE_CHECKING:
@@ -150,7 +150,7 @@ def build_base_image(suite: str, on_progress: OnProgress) -> Path:
 
 def bootstrap(new: Path, suite: str, packages: tuple[str, ...]) -> None:
     """Install a Debian with `packages` in the folder `new`, with systemd-networkd and without an identity."""
-    run(*vm_image.mmdebstrap_command(str(new), suite, packages, f"{MIRROR_URL}/debian"))
+    run(*debian_files.mmdebstrap_command(str(new), suite, packages, f"{MIRROR_URL}/debian"))
     _remove_identity(new)
 
 
@@ -196,7 +196,7 @@ def _fetch(base: Path, new: Path, suite: str, names: list[str]) -> None:
     remove(scratch)
     run("cp", "-a", "--reflink=auto", str(base), str(scratch))
     try:
-        (scratch / "etc/apt/sources.list").write_text("\n".join(vm_image.apt_sources(suite, f"{MIRROR_URL}/debian")) + "\n")
+        (scratch / "etc/apt/sources.list").write_text("\n".join(debian_files.apt_sources(suite, f"{MIRROR_URL}/debian")) + "\n")
         shutil.copy("/etc/resolv.conf", scratch / "etc/resolv.conf")
         run_in_chroot(scratch, "apt-get", "update", "-q")
         fetch = ("apt-get", "install", "-y", "-q", "--download-only", "--no-install-recommends")

@@ -6,11 +6,11 @@ from typing import Any, cast, overload
 from nornir.core.task import Result as NornirResult
 
 from nornir_stack.arguments import check_texts
-from nornir_stack.changes import change_log_of, join_diffs
-from nornir_stack.dry_run_steps import plan_if_needed
+from nornir_stack.changes.log import change_log_of, join_diffs
 from nornir_stack.errors import DryRunUnknownError, NornirStackError
+from nornir_stack.node.dry_run_steps import plan_if_needed
 from nornir_stack.node.files import FileNode
-from nornir_stack.results import Result
+from nornir_stack.results.task_result import Result
 
 
 class Node(FileNode):

@@ -9,18 +9,19 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack.arguments import Duration, check_texts, parses_arguments
-from nornir_stack.changes import ChangeGate, RunState
-from nornir_stack.command_log import send_logged
+from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.run_state import RunState
 from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
+from nornir_stack.connections.command_log import send_logged
 from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.errors import DryRunUnknownError, RefusedError, TimedOutError
 from nornir_stack.node.file_access import CHANGE_SECONDS, READ_SECONDS, HostFiles
-from nornir_stack.output_lines import OutputLines
-from nornir_stack.peers import require_no_peers
+from nornir_stack.node.output_lines import OutputLines
 from nornir_stack.rollback.lockout_commands import find_lockout_command
 from nornir_stack.secret import Secret
-from nornir_stack.unfiltered import unfiltered
+from nornir_stack.selection.peers import require_no_peers
+from nornir_stack.selection.unfiltered import unfiltered
 
 _UPTIME_PRECISION = 0.02  # seconds: /proc/uptime has hundredths, and two of them are compared
 
@@ -237,7 +238,7 @@ class BaseNode:
             # In some containers, /proc/uptime has another origin than systemd. The age is then negative.
             if 0 <= uptime - active_since < time.monotonic() - turns.started + _UPTIME_PRECISION:
                 return
-        turns.wait(self.name, self.gate)
+        turns.wait(self.name, self.gate.wait)
 
     def _run(
         self,

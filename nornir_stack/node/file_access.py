@@ -8,7 +8,9 @@ from pathlib import Path
 
 from nornir.core.task import Task
 
-from nornir_stack.changes import Change, ChangeGate, overlay_of
+from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.log import Change
+from nornir_stack.changes.run_state import overlay_of
 from nornir_stack.commands import Command, Output
 from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.remote_files.comparison import FileChange

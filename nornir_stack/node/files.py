@@ -5,7 +5,7 @@ from functools import wraps
 from typing import cast
 
 from nornir_stack.arguments import parses_arguments
-from nornir_stack.changes import overlay_of
+from nornir_stack.changes.run_state import overlay_of
 from nornir_stack.errors import DryRunUnknownError, RefusedError, UsageError
 from nornir_stack.node.commands import BaseNode
 from nornir_stack.node.large_writes import write_large
@@ -18,8 +18,8 @@ from nornir_stack.remote_files.lines import edit_lines
 from nornir_stack.remote_files.shell import batches
 from nornir_stack.remote_files.shell.attempts import plain_directory, plain_write
 from nornir_stack.remote_files.states import DIFF_BYTES, FileState, require_regular
+from nornir_stack.remote_files.user_texts import has_reveal, trace_reveals
 from nornir_stack.secret import Secret, reveal, trace_secrets
-from nornir_stack.user_texts import has_reveal, trace_reveals
 
 _SHOWN_LINES = 10  # in an error
 

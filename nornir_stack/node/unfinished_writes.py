@@ -11,7 +11,8 @@ from typing import Any
 
 from nornir.core.task import Result, Task
 
-from nornir_stack.changes import ChangeGate, change_log_of
+from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.log import change_log_of
 from nornir_stack.paths import state_folder
 
 

@@ -7,10 +7,10 @@ import difflib
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from nornir_stack.redaction import MASK, SecretText, hide_secrets, redact_line, redact_lines
+from nornir_stack.redaction.masking import MASK, SecretText, hide_secrets, redact_line, redact_lines
+from nornir_stack.redaction.spellings import is_weak
 from nornir_stack.remote_files.states import LINK, FileState
 from nornir_stack.secret import reveal
-from nornir_stack.spellings import is_weak
 
 _CONTEXT = 3
 _MARGIN = " \t#;/"  # indentation, and the signs of a comment

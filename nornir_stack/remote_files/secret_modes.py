@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.redaction import SecretText, contains_secret
+from nornir_stack.redaction.masking import SecretText, contains_secret
 from nornir_stack.remote_files.states import DIFF_BYTES, FileState, mode_bits
 from nornir_stack.secret import Secret, reveal
 

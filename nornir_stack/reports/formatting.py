@@ -6,10 +6,10 @@ import re
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from rich.text import Text
+lazy from rich.text import Text
 
-from nornir_stack.redaction import MASK
-from nornir_stack.results import Status
+from nornir_stack.redaction.masking import MASK
+from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration, format_size
 
 if TYPE_CHECKING:

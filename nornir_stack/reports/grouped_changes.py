@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from rich.text import Text
+lazy from rich.text import Text
 
 from nornir_stack.reports.formatting import color_diff, on_hosts
 from nornir_stack.text import join_words
@@ -15,7 +15,7 @@ from nornir_stack.text import join_words
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from nornir_stack.results import Report, StageReport, TaskReport
+    from nornir_stack.results.report_data import ReportData, StageReport, TaskReport
 
 _HOST = "HOST"
 _GAP = " ..."  # for lines of a diff that are left out
@@ -93,7 +93,7 @@ class Step:
             self.changes.append(SharedChange(lines, [host]))
 
 
-def group_changes(report: Report, *, diffs: bool) -> list[Step]:
+def group_changes(report: ReportData, *, diffs: bool) -> list[Step]:
     """List the steps that change something, each with the decisions before it."""
     steps: dict[str, Step] = {}
     reasons: list[str] = []
@@ -114,7 +114,7 @@ def group_changes(report: Report, *, diffs: bool) -> list[Step]:
     return list(steps.values())
 
 
-def plan_lines(report: Report) -> list[Text]:
+def plan_lines(report: ReportData) -> list[Text]:
     """Return what a dry run would change. New files are only named, and a long plan only counts some plain changes."""
     steps = group_changes(report, diffs=True)
     for most in _PLAIN_CHANGES_OF_A_STEP:

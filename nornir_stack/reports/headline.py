@@ -6,13 +6,14 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack.results import Status, unreached_hosts
+from nornir_stack.results.report_data import unreached_hosts
+from nornir_stack.results.status import Status
 from nornir_stack.text import join_words, shorten_list
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from nornir_stack.results import Report, TaskReport
+    from nornir_stack.results.report_data import ReportData, TaskReport
 
 _INVENTORY = re.compile(r" (?:-i ?|--inventory[ =])(?:'[^']*'|\S+)")  # in a command line. Another command needs it, too
 _LIMIT = re.compile(r" --limit[ =](?:'[^']*'|\S+)")
@@ -39,7 +40,7 @@ class Failure:
     remedy: str = ""
 
 
-def headline(report: Report) -> str:
+def headline(report: ReportData) -> str:
     """Say in one line what is broken and why, what still works, and what was changed. It is for people who read nothing else."""
     if report.interrupted:
         first = [report.error or "The run was interrupted."]
@@ -52,7 +53,7 @@ def headline(report: Report) -> str:
     return " ".join(map(_sentence, filter(None, (*first, *left, _changed(report)))))
 
 
-def short_summary(report: Report) -> str:
+def short_summary(report: ReportData) -> str:
     """Say in a few words how a run ended, without reasons and names. It is for a manager, and fits on a phone."""
     if report.interrupted:
         return "The run was interrupted."
@@ -66,7 +67,7 @@ def short_summary(report: Report) -> str:
     return f"OK. {_changed(report)}." if total else "No host was selected."
 
 
-def advice(report: Report) -> tuple[str, str]:
+def advice(report: ReportData) -> tuple[str, str]:
     """Return the first lines of a run that failed or was interrupted: its headline, and the next command.
 
     The command runs the chain that solves the first failure, or else the same chain again. Both texts are empty if the run ended
@@ -78,7 +79,7 @@ def advice(report: Report) -> tuple[str, str]:
     return f"{headline(report)} {then}" if command else headline(report), command
 
 
-def next_step(report: Report) -> tuple[str, str]:
+def next_step(report: ReportData) -> tuple[str, str]:
     """Return some words that introduce the next command after a failure, and the command. It is empty if it is not known."""
     if report.interrupted:
         return "To continue:", report.command
@@ -97,7 +98,7 @@ def next_step(report: Report) -> tuple[str, str]:
     return _repetition(report)
 
 
-def _repetition(report: Report) -> tuple[str, str]:
+def _repetition(report: ReportData) -> tuple[str, str]:
     """Advise the same command again, unless a task has rejected its arguments."""
     if not _ARGUMENT.search(report.command):
         return "When this is solved, continue with:", report.command
@@ -106,7 +107,7 @@ def _repetition(report: Report) -> tuple[str, str]:
     return "Solve this or correct the arguments, and continue with:", report.command
 
 
-def list_tasks(report: Report) -> Iterator[tuple[str, TaskReport]]:
+def list_tasks(report: ReportData) -> Iterator[tuple[str, TaskReport]]:
     """List the tasks of all stages, each with its host."""
     for stage in report.stages:
         for host in stage.hosts:
@@ -114,7 +115,7 @@ def list_tasks(report: Report) -> Iterator[tuple[str, TaskReport]]:
                 yield host.host, task
 
 
-def _remedy_command(report: Report, remedy: str) -> str:
+def _remedy_command(report: ReportData, remedy: str) -> str:
     """Add the inventory of the run. The same chain also keeps its limit, or it would change hosts that the operator has left out."""
     words = ["nornir-stack run"]
     words += _INVENTORY.findall(report.command)[:1]
@@ -124,7 +125,7 @@ def _remedy_command(report: Report, remedy: str) -> str:
     return "".join(words)
 
 
-def answer_of(report: Report) -> tuple[str, ...]:
+def answer_of(report: ReportData) -> tuple[str, ...]:
     """Return what a chain that ended well says about its result: its conclusion, or the reasons of a decision at its end."""
     if not report.ok or not report.stages or (report.dry_run and report.changed):
         return ()
@@ -134,14 +135,14 @@ def answer_of(report: Report) -> tuple[str, ...]:
     return last.decided if last.kind == "plan" and "/" not in last.name else ()
 
 
-def incomplete_hosts(report: Report) -> list[str]:
+def incomplete_hosts(report: ReportData) -> list[str]:
     """List the hosts on which a real run may do more than this dry run shows. A host that failed is not one of them."""
     statuses = report.hosts
     incomplete = {host.host for stage in report.stages for host in stage.hosts if host.is_incomplete}
     return [host for host, status in statuses.items() if host in incomplete and not status.is_failure]
 
 
-def find_failures(report: Report) -> list[Failure]:
+def find_failures(report: ReportData) -> list[Failure]:
     """List what failed by itself. What was not reached after another failure is left out.
 
     Hosts that did not answer a plan do not count. Its decision can go on without them, or say what that means.
@@ -165,7 +166,7 @@ def find_failures(report: Report) -> list[Failure]:
     return found
 
 
-def _broken(report: Report) -> list[str]:
+def _broken(report: ReportData) -> list[str]:
     failures = find_failures(report)
     if not failures:
         return [f"The run failed: {_in_one_line(report.error)}"]
@@ -190,7 +191,7 @@ def _broken(report: Report) -> list[str]:
     return lines
 
 
-def _all_fine(report: Report) -> str:
+def _all_fine(report: ReportData) -> str:
     statuses = {host: status for host, status in report.hosts.items() if status is not Status.SKIPPED}
     missing = [host for host, status in statuses.items() if status.is_failure]  # a plan knows how to go on without them
     if not statuses:
@@ -202,7 +203,7 @@ def _all_fine(report: Report) -> str:
     return f"All {len(statuses)} hosts are OK"
 
 
-def _changed(report: Report) -> str:
+def _changed(report: ReportData) -> str:
     count = len({host for host, task in list_tasks(report) if task.lasting_changes})
     if report.changed and not count:
         return "No change succeeded"

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
+from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,7 +21,8 @@ from nornir_stack.reports.summary import summary_line
 from nornir_stack.reports.terminal import count_changes, format_start_time, sections
 from nornir_stack.reports.timeline import build_timeline
 from nornir_stack.reports.values import answer_table, cell_style, final_values, rows_by_field, split_table, value_fields
-from nornir_stack.results import Status, to_plain_data
+from nornir_stack.results.plain_data import to_plain_data
+from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration
 
 if TYPE_CHECKING:
@@ -28,8 +30,7 @@ if TYPE_CHECKING:
 
     from nornir.core import Nornir
 
-    from nornir_stack.reports.site import Cell
-    from nornir_stack.results import HostReport, Report, StageReport, Survey, TaskReport
+    from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 
 _TEMPLATES = Path(__file__).parent / "templates"
 _URGENT = frozenset({"Failed", "Unfinished", "Warnings"})
@@ -40,7 +41,16 @@ _PAPER_WIDTH = 100  # characters in the 718 pixels of A4 with margins, at the 8 
 _LONGEST_DIFF = 20  # lines. A longer diff is folded, but not in a dry run, which is read for its diffs
 
 
-def render_page(report: Report, links: Mapping[str, str] | None = None) -> str:
+@dataclass(frozen=True)
+class Cell:
+    """A cell of a table. `kind` is a status, for the color."""
+
+    text: str
+    address: str = ""
+    kind: str = ""
+
+
+def render_page(report: ReportData, links: Mapping[str, str] | None = None) -> str:
     """Return a whole page. It can be sent by mail.
 
     Args:
@@ -81,7 +91,7 @@ def render_table(
     )
 
 
-def render_fragment(report: Report, *, running: Mapping[tuple[str, str], str] | None = None, notice: str = "") -> str:
+def render_fragment(report: ReportData, *, running: Mapping[tuple[str, str], str] | None = None, notice: str = "") -> str:
     """Return the part of a page that a notebook shows. All texts are escaped.
 
     Args:
@@ -96,7 +106,7 @@ def render_fragment(report: Report, *, running: Mapping[tuple[str, str], str] | 
     return _render("report.html.j2", **contents, page=False, headline="", command="")
 
 
-def _contents(report: Report, running: Mapping[tuple[str, str], str], *, has_details: bool) -> dict[str, Any]:
+def _contents(report: ReportData, running: Mapping[tuple[str, str], str], *, has_details: bool) -> dict[str, Any]:
     hosts = list(report.hosts)
     parts = [(title, [line.plain for line in lines]) for title, lines in sections(report) if lines]
     stages = [_stage(stage, hosts, running, dry_run=report.dry_run, has_details=has_details) for stage in report.stages]
@@ -127,14 +137,14 @@ def _contents(report: Report, running: Mapping[tuple[str, str], str], *, has_det
     }
 
 
-def verdict(report: Report) -> str:
+def verdict(report: ReportData) -> str:
     """Return the status that colors a report: `failed`, `changed` or `ok`."""
     return "failed" if not report.ok else "changed" if report.changed else "ok"
 
 
-def render_survey(survey: Survey[Any]) -> str:
+def render_survey(answers: Mapping[str, Any], missing: Mapping[str, str]) -> str:
     """Return the answers of hosts as a table with a row for each host. It has the fields that matter, and all on request."""
-    return _render("survey.html.j2", missing=survey.missing, **_answers(survey))
+    return _render("survey.html.j2", missing=missing, **_answers(answers))
 
 
 def render_inventory(nr: Nornir) -> str:
@@ -142,7 +152,7 @@ def render_inventory(nr: Nornir) -> str:
     hosts = {}
     for name, host in nr.inventory.hosts.items():
         hosts[name] = {"address": host.hostname or "", "roles": [group.name for group in host.extended_groups()]}
-    return _render("survey.html.j2", missing={}, **_answers(hosts))
+    return render_survey(hosts, {})
 
 
 def _answers(values: Mapping[str, Any]) -> dict[str, Any]:
@@ -244,7 +254,7 @@ def _add_anchors(stages: list[dict[str, Any]]) -> None:
             entry["id"] = anchor(stage["name"], entry["task"])
 
 
-def _by_host(report: Report, stages: list[dict[str, Any]]) -> list[dict[str, Any]]:
+def _by_host(report: ReportData, stages: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """List what each host did, in all stages."""
     steps = defaultdict(list)
     for stage in stages:

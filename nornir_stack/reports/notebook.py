@@ -7,27 +7,20 @@ import threading
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack.errors import Interrupted
 from nornir_stack.reports.html import render_fragment
-from nornir_stack.reports.kernel import notebook_shell
+from nornir_stack.reports.kernel import note_shown
 from nornir_stack.reports.partial import PartialReport
-from nornir_stack.reports.summary import summary_line
+from nornir_stack.reports.report import Interrupted
+from nornir_stack.reports.summary import plain_summary_line
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from nornir_stack.execution.events import Event, Listener
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.events import Event, Listener
 
 _PAUSE = 0.5  # seconds between two updates. A browser renders each one
 _MAX_PAUSE = 5.0  # seconds without an event after which the times are updated
-_cells: dict[str, int] = {}  # runs that this process has shown, with the number of the cell
-
-
-def is_shown(run: str) -> bool:
-    """Check whether the current cell already shows a run."""
-    shell = notebook_shell()
-    return shell is not None and _cells.get(run) == shell.execution_count
 
 
 def run_in_notebook(execute: Callable[[Listener], Report]) -> Report:
@@ -81,8 +74,8 @@ class _Display:
             self._show({"text/plain": ""})
             return
         with suppress(Exception):  # the report is more important than its display
-            self._show({"text/html": render_fragment(report), "text/plain": summary_line(report).plain})
-            _cells[report.run] = notebook_shell().execution_count
+            self._show({"text/html": render_fragment(report), "text/plain": plain_summary_line(report)})
+            note_shown(report.run)
 
     def _update(self) -> None:
         while not self._ended.wait(_PAUSE):

@@ -7,10 +7,11 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from nornir_stack.reports.formatting import ABORTING, format_transfer
-from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport, worst_status
+from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
+from nornir_stack.results.status import Status, worst_status
 
 if TYPE_CHECKING:
-    from nornir_stack.execution.events import Event
+    from nornir_stack.results.events import Event
 
 _STOPPING = "Stopping after the running steps. Interrupt the kernel again to abort them."
 
@@ -35,7 +36,7 @@ class PartialReport:
     """Collects events. `report` has what is known now, and `running` what hosts do now, by stage and host."""
 
     def __init__(self) -> None:
-        self._report = Report("", "")
+        self._report = ReportData("", "")
         self._stages: dict[str, _Stage] = {}
         self._waiting = ""
         self._interrupted = ""
@@ -45,7 +46,7 @@ class PartialReport:
         """Add an event of the run."""
         data, stage = event.data, self._stages.get(event.path)
         if event.kind == "run":
-            self._report = Report(data["chain"], data["run"], data["dry_run"], started=event.at)
+            self._report = ReportData(data["chain"], data["run"], data["dry_run"], started=event.at)
         elif event.kind == "part":
             self._stages[event.path] = _Stage(data["kind"], tuple(data["hosts"]), event.at)
         elif event.kind == "interrupt":
@@ -98,7 +99,7 @@ class PartialReport:
                 found |= {(path, host): "running" for host in stage.running}
         return found
 
-    def report(self) -> Report:
+    def report(self) -> ReportData:
         """Return the report until now."""
         now = time.time()
         stages = tuple(_stage_report(path, stage, now) for path, stage in self._stages.items())

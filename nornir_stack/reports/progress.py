@@ -13,16 +13,10 @@ from rich.progress import Progress, ProgressColumn, SpinnerColumn
 from rich.table import Column
 from rich.text import Text
 
-from nornir_stack.reports.formatting import (
-    ABORTING,
-    count_hosts,
-    escape_unencodable,
-    format_transfer,
-    stage_status,
-)
+from nornir_stack.reports.formatting import ABORTING, count_hosts, escape_unencodable, format_transfer, stage_status
 from nornir_stack.reports.kernel import notebook_shell
 from nornir_stack.reports.tree import Tree
-from nornir_stack.results import Status
+from nornir_stack.results.status import Status
 from nornir_stack.text import format_clock, format_duration
 
 if TYPE_CHECKING:
@@ -31,7 +25,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
     from rich.progress import Task, TaskID
 
-    from nornir_stack.execution.events import Event, Listener
+    from nornir_stack.results.events import Event, Listener
 
 STOPPING = "Stopping after the running steps. Press Ctrl-C again to abort them."
 _WAITING = "cyan"

@@ -5,17 +5,18 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from rich.text import Text
+lazy from rich.text import Text
 
 from nornir_stack.reports.formatting import count_statuses, format_hosts
 from nornir_stack.reports.grouped_changes import group_changes
 from nornir_stack.reports.headline import Failure, answer_of, find_failures, incomplete_hosts, list_tasks, next_step
 from nornir_stack.reports.values import answer_table, cell_style, final_values
-from nornir_stack.results import Status, unreached_hosts
+from nornir_stack.results.report_data import unreached_hosts
+from nornir_stack.results.status import Status
 from nornir_stack.text import advised_chain, format_duration, shorten_list
 
 if TYPE_CHECKING:
-    from nornir_stack.results import Report, StageReport
+    from nornir_stack.results.report_data import ReportData, StageReport
 
 _MOST_CAUSES = 4
 _ADDRESS = re.compile(r"^\S+:\d+: ")  # with which the error of a connection begins
@@ -25,7 +26,7 @@ _MOST_SINGLE_FILES = 6
 _REPLACED = re.compile(r"write (\S+), and keep the old file as (\S+/replaced)/")
 
 
-def summary_lines(report: Report, *, destructive: bool = True) -> list[Text]:
+def summary_lines(report: ReportData, *, destructive: bool = True) -> list[Text]:
     """Return the summary of a run. Warnings, refusals and destructive changes are complete, however long they are.
 
     Args:
@@ -43,30 +44,40 @@ def summary_lines(report: Report, *, destructive: bool = True) -> list[Text]:
         details.append(Text("No host was selected. Check the roles in the inventory.", "yellow"))
     if not answer:
         return [summary_line(report), *details]
-    count = Text(summary_line(report).plain, "dim")
+    count = Text(plain_summary_line(report), "dim")
     return [Text(answer[0], "bold green"), *map(_indented, answer[1:]), *details, count]
 
 
-def summary_line(report: Report) -> Text:
+def summary_line(report: ReportData) -> Text:
     """Count the changes of a run: `galera.deploy: 12 changed on 3 hosts in 41.2 s`."""
+    return Text.assemble(*_summary_parts(report))
+
+
+def plain_summary_line(report: ReportData) -> str:
+    """Return `summary_line` without colors. Every run stores it, so this does not need rich."""
+    return "".join(text for text, _ in _summary_parts(report))
+
+
+def _summary_parts(report: ReportData) -> list[tuple[str, str]]:
+    """List the texts of the line, each with its style."""
     count = len(report.changed)
     verb = "changed"
     if report.dry_run:
         verb = "change pending" if count == 1 else "changes pending"
     where = f" on {_count(len(_changed_hosts(report)), 'host')}" if count else ""
     failed = [status for status in report.hosts.values() if status.is_failure]
-    line = Text.assemble((report.chain, "bold"), ": ")
+    parts = [(report.chain, "bold"), (": ", "")]
     if report.interrupted:
-        line.append("interrupted, ", "bold red")
+        parts.append(("interrupted, ", "bold red"))
     elif not report.ok:
-        line.append(f"failed ({count_statuses(failed, dry_run=report.dry_run)}), " if failed else "failed, ", "bold red")
-    line.append(f"{count} {verb}{where}", "bold yellow" if count else "bold green" if report.ok else "")
+        parts.append((f"failed ({count_statuses(failed, dry_run=report.dry_run)}), " if failed else "failed, ", "bold red"))
+    parts.append((f"{count} {verb}{where}", "bold yellow" if count else "bold green" if report.ok else ""))
     if unknown := incomplete_hosts(report):
-        line.append(f", the rest is unknown on {_count(len(unknown), 'host')}", "magenta")
-    return line.append(f" in {format_duration(report.duration)}")
+        parts.append((f", the rest is unknown on {_count(len(unknown), 'host')}", "magenta"))
+    return [*parts, (f" in {format_duration(report.duration)}", "")]
 
 
-def _remarks(report: Report, answer: list[str]) -> list[Text]:
+def _remarks(report: ReportData, answer: list[str]) -> list[Text]:
     """List the reasons that advise a command, and those of the outermost chain after its last change. No stage shows them."""
     if report.dry_run and report.changed:  # they may not hold after the changes
         return []
@@ -85,7 +96,7 @@ def _remarks(report: Report, answer: list[str]) -> list[Text]:
 # A failure
 
 
-def _failure_summary(report: Report) -> list[Text]:
+def _failure_summary(report: ReportData) -> list[Text]:
     first, *others = _causes(report)
     lines = [Text(first, "bold red"), *map(_indented, others)]
     unreached = unreached_hosts(report.stages)
@@ -99,7 +110,7 @@ def _failure_summary(report: Report) -> list[Text]:
     return lines
 
 
-def _causes(report: Report) -> list[str]:
+def _causes(report: ReportData) -> list[str]:
     """Say why a run failed. Hosts that failed for the same reason share a line."""
     groups: dict[tuple[str, str, Status], list[Failure]] = {}
     for failure in find_failures(report):
@@ -122,7 +133,7 @@ def _causes(report: Report) -> list[str]:
     return [f"{report.chain} failed: {first}", *rest]
 
 
-def _cause(report: Report, failures: list[Failure]) -> list[str]:
+def _cause(report: ReportData, failures: list[Failure]) -> list[str]:
     failure = failures[0]
     if not failure.host:
         stage = report.stage(failure.stage)
@@ -148,7 +159,7 @@ def _position(stage: StageReport) -> list[str]:
     return [f"'{name}' ran on {format_hosts(done)}, and stopped before {format_hosts(left)}."]
 
 
-def _left_out(report: Report, causes: list[list[Failure]]) -> list[str]:
+def _left_out(report: ReportData, causes: list[list[Failure]]) -> list[str]:
     """Name the hosts that a stage did not reach, because an earlier host failed."""
     lines = []
     for name in dict.fromkeys(failures[0].stage for failures in causes if failures[0].host):
@@ -159,7 +170,7 @@ def _left_out(report: Report, causes: list[list[Failure]]) -> list[str]:
     return lines
 
 
-def _skipped_steps(report: Report) -> str:
+def _skipped_steps(report: ReportData) -> str:
     """Say what a failure has prevented. A chain that is a function has no list of its later steps."""
     if skipped := sum(stage.status is Status.NOT_REACHED for stage in report.stages):
         return f"Skipped {_count(skipped, 'later step')}."
@@ -167,7 +178,7 @@ def _skipped_steps(report: Report) -> str:
     return f"Skipped any later steps of {report.chain}." if is_nested else ""
 
 
-def _progress(report: Report) -> str:
+def _progress(report: ReportData) -> str:
     """Say how far a run that failed has come."""
     if not report.changed:
         return "" if report.dry_run else "Nothing was changed."
@@ -188,7 +199,7 @@ def _progress(report: Report) -> str:
 # What every summary has
 
 
-def _notes(report: Report, shown: str) -> list[Text]:
+def _notes(report: ReportData, shown: str) -> list[Text]:
     """List what must not be overlooked. `shown` is the text above, which may name silent hosts already."""
     lines = _silent_hosts(report, shown)
     lines += _skipped_hosts(report)
@@ -197,7 +208,7 @@ def _notes(report: Report, shown: str) -> list[Text]:
     return lines + [Text(f"Warning: {line}", "yellow") for line in dict.fromkeys(warnings)]
 
 
-def _destroyed(report: Report) -> list[Text]:
+def _destroyed(report: ReportData) -> list[Text]:
     """List the destructive changes. If many files were replaced, those of one host share a line."""
     if report.dry_run:  # its plan has them
         return []
@@ -216,7 +227,7 @@ def _destroyed(report: Report) -> list[Text]:
     return [Text("Removed or replaced:", "bold"), *map(_indented, lines)] if lines else []
 
 
-def _silent_hosts(report: Report, shown: str) -> list[Text]:
+def _silent_hosts(report: ReportData, shown: str) -> list[Text]:
     """Name the hosts that did not answer their last read, although the chain went on."""
     last = {host.host: host for stage in report.stages if stage.kind == "plan" for host in stage.hosts}
     named = {word.strip(".,:;()") for word in shown.split()}
@@ -234,7 +245,7 @@ def _silent_hosts(report: Report, shown: str) -> list[Text]:
     return [Text(line, "yellow") for line in lines]
 
 
-def _skipped_hosts(report: Report) -> list[Text]:
+def _skipped_hosts(report: ReportData) -> list[Text]:
     reasons: dict[str, dict[str, None]] = {}
     for stage in report.stages:
         for host in stage.hosts:
@@ -243,7 +254,7 @@ def _skipped_hosts(report: Report) -> list[Text]:
     return [Text(f"Skipped {format_hosts(list(hosts))}: {reason}", "dim") for reason, hosts in reasons.items()]
 
 
-def _unknown_steps(report: Report) -> list[Text]:
+def _unknown_steps(report: ReportData) -> list[Text]:
     """Name the steps of a dry run that depend on its changes. Their reasons describe the hosts without these changes."""
     names = []
     for stage in report.stages:
@@ -259,7 +270,7 @@ def _unknown_steps(report: Report) -> list[Text]:
     ]
 
 
-def _values(report: Report) -> list[Text]:
+def _values(report: ReportData) -> list[Text]:
     """Return what the last stage has read as a small table. Hosts with the same values share a row."""
     table = answer_table(final_values(report))
     if not table.rows or (report.answer and table.columns != [""]):
@@ -292,7 +303,7 @@ def _indented(line: str) -> Text:
     return Text(f"  {line}")
 
 
-def _changed_hosts(report: Report) -> list[str]:
+def _changed_hosts(report: ReportData) -> list[str]:
     return list(dict.fromkeys(host.host for stage in report.stages for host in stage.hosts if host.changed))
 
 

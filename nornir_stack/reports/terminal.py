@@ -10,20 +10,14 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from nornir_stack.errors import UsageError
-from nornir_stack.reports.formatting import (
-    color_diff,
-    count_hosts,
-    escape_unencodable,
-    stage_status,
-    status_style,
-)
+from nornir_stack.reports.formatting import color_diff, count_hosts, escape_unencodable, stage_status, status_style
 from nornir_stack.reports.grouped_changes import plan_lines
 from nornir_stack.reports.headline import advice
 from nornir_stack.reports.summary import summary_line, summary_lines
 from nornir_stack.reports.tree import tree_lines
 from nornir_stack.reports.values import value_rows
-from nornir_stack.results import Status, unreached_hosts
+from nornir_stack.results.report_data import unreached_hosts
+from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration, format_time
 
 if TYPE_CHECKING:
@@ -31,28 +25,14 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
-    from nornir_stack.results import HostReport, Report, StageReport, TaskReport
+    from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 
 _FILE_WIDTH = 4000  # columns
 _SHORT_DIFF = 10  # lines. A longer diff is printed only for the first host that has it
 
 
-def print_report(report: Report, console: Console | None = None, *, verbose: bool = False, stages: bool = True) -> None:
-    """Print a report: the stages that did something, or the changes of a dry run, and then a summary whose first line is the answer.
-
-    Args:
-        report: The report.
-        console: Where to print. By default, stdout.
-        verbose: Print every stage, decision, change, diff and field.
-        stages: False leaves out the stages of a real run, which `show_progress` has printed already.
-
-    Raises:
-        UsageError: `report` is the result of `nr.run`.
-    """
-    if isinstance(report, dict):
-        raise UsageError(
-            "print_report prints the report of a chain. For the result of nr.run, use print_result of nornir_utils."
-        )
+def write_report(report: ReportData, console: Console | None, *, verbose: bool, stages: bool = True) -> None:
+    """Print a report, as `print_report` describes."""
     console = console or Console(highlight=False, force_jupyter=False)
     target = console
     if not console.is_terminal:  # do not wrap lines in files, mails and pipes
@@ -68,7 +48,7 @@ def print_report(report: Report, console: Console | None = None, *, verbose: boo
     console.file.write(escape_unencodable(text, console.encoding))
 
 
-def _print_briefly(report: Report, console: Console, encoding: str, *, stages: bool) -> None:
+def _print_briefly(report: ReportData, console: Console, encoding: str, *, stages: bool) -> None:
     lines = plan_lines(report) if report.dry_run else tree_lines(report, encoding)
     if lines and (stages or report.dry_run):
         console.print(*lines, sep="\n", end="\n\n", soft_wrap=True)
@@ -78,7 +58,7 @@ def _print_briefly(report: Report, console: Console, encoding: str, *, stages: b
     console.print(*summary_lines(report), sep="\n", soft_wrap=True)
 
 
-def _print_all(report: Report, console: Console, encoding: str) -> None:
+def _print_all(report: ReportData, console: Console, encoding: str) -> None:
     console.print(render_report(report, encoding))
     first, command = advice(report)
     if first:
@@ -87,14 +67,14 @@ def _print_all(report: Report, console: Console, encoding: str) -> None:
         console.print(Text(f"  {command}"), soft_wrap=True)
 
 
-def report_text(report: Report, *, verbose: bool) -> str:
+def report_text(report: ReportData, *, verbose: bool = False) -> str:
     """Return the report as text without colors."""
     stream = io.StringIO()
-    print_report(report, Console(file=stream, force_terminal=False, force_jupyter=False), verbose=verbose)
+    write_report(report, Console(file=stream, force_terminal=False, force_jupyter=False), verbose=verbose)
     return stream.getvalue().rstrip("\n")
 
 
-def render_report(report: Report, encoding: str) -> RenderableType:
+def render_report(report: ReportData, encoding: str) -> RenderableType:
     """Return the whole report as an object that rich can print or export. The most urgent part is next to the summary."""
     blocks: list[RenderableType] = []
     if report.stages:
@@ -108,7 +88,7 @@ def render_report(report: Report, encoding: str) -> RenderableType:
     return Group(*blocks, "", summary_line(report))
 
 
-def sections(report: Report) -> list[tuple[str, list[Text]]]:
+def sections(report: ReportData) -> list[tuple[str, list[Text]]]:
     """Return the parts of a report that are lists: titles and lines, the most urgent ones first. A list may be empty."""
     warnings = [*(line for stage in report.stages for line in stage.warnings), *report.warnings]
     return [
@@ -127,7 +107,7 @@ def count_changes(stage: StageReport) -> int:
     return sum(len(task.changes) or 1 for host in stage.hosts for task in host.tasks if task.changed)
 
 
-def _stages(report: Report, encoding: str) -> Table:
+def _stages(report: ReportData, encoding: str) -> Table:
     table = Table(box=None, padding=(0, 2, 0, 0), header_style="bold dim")
     table.add_column("stage", overflow="fold")
     table.add_column("status", overflow="fold")
@@ -152,7 +132,7 @@ def _section(title: str, lines: list[Text]) -> Iterator[RenderableType]:
             yield Padding(line, (0, 0, 0, 2))
 
 
-def _failures(report: Report) -> list[Text]:
+def _failures(report: ReportData) -> list[Text]:
     lines = [Text(report.error, style="red")] if report.error else []
     seen: set[tuple[str, str]] = set()  # a host can be unreachable in each stage, always for the same reason
     for stage in report.stages:
@@ -195,12 +175,12 @@ def _is_shown(problem: str, shown: str) -> bool:
     return problem.partition(": ")[2].removeprefix(f"{name}: ") in shown
 
 
-def _unfinished(report: Report) -> list[Text]:
+def _unfinished(report: ReportData) -> list[Text]:
     hosts = unreached_hosts(report.stages)
     return [*(Text(line, style="bold red") for line in report.unfinished if line not in hosts), *map(Text, hosts)]
 
 
-def _skipped(report: Report) -> list[Text]:
+def _skipped(report: ReportData) -> list[Text]:
     reasons: dict[str, dict[str, None]] = {}
     for stage in report.stages:
         for host in stage.hosts:
@@ -217,7 +197,7 @@ def _unknown(stage: StageReport) -> list[Text]:
     return [Text.assemble((", ".join(hosts), "bold"), f" in {stage.name}: {reason}") for reason, hosts in reasons.items()]
 
 
-def _changes(report: Report) -> Iterator[RenderableType]:
+def _changes(report: ReportData) -> Iterator[RenderableType]:
     done = [(s, h, t) for s in report.stages for h in s.hosts for t in h.tasks if t.changed]
     if done:
         yield Text("\nWould change" if report.dry_run else "\nChanged", style="bold")
@@ -236,7 +216,7 @@ def _change(stage: StageReport, host: HostReport, task: TaskReport) -> Iterator[
         yield Padding(line, (0, 0, 0, 2))
 
 
-def _values(report: Report) -> Iterator[RenderableType]:
+def _values(report: ReportData) -> Iterator[RenderableType]:
     rows = value_rows(report)
     if not rows:
         return
@@ -249,6 +229,6 @@ def _values(report: Report) -> Iterator[RenderableType]:
     yield table
 
 
-def format_start_time(report: Report) -> str:
+def format_start_time(report: ReportData) -> str:
     """Return the local time when a run started."""
     return format_time(report.started, with_seconds=True)

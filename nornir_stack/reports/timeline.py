@@ -10,7 +10,7 @@ from nornir_stack.text import format_clock, format_duration
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from nornir_stack.results import HostReport, Report, StageReport, TaskReport
+    from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 
 _NARROWEST_TEXT = 3.0  # percent. Narrower bars have their text only as a tooltip
 
@@ -41,7 +41,7 @@ class Timeline:
     end: str = ""
 
 
-def build_timeline(report: Report, running: Mapping[tuple[str, str], str]) -> Timeline:
+def build_timeline(report: ReportData, running: Mapping[tuple[str, str], str]) -> Timeline:
     """Place all tasks of a report on a scale from 0 to 100. `running` has the state of hosts that have not ended a stage."""
     begun = [stage for stage in report.stages if any(map(_begun_tasks, stage.hosts))]
     ends = [task.started + task.duration for stage in begun for host in stage.hosts for task in _begun_tasks(host)]

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from nornir_stack.reports.formatting import on_hosts, stage_status
-from nornir_stack.results import Status
+from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from nornir_stack.results import Report
+    from nornir_stack.results.report_data import ReportData
 
 _INDENT = "  "
 
@@ -64,7 +64,7 @@ class Tree:
         return headings
 
 
-def tree_lines(report: Report, encoding: str) -> list[Text]:
+def tree_lines(report: ReportData, encoding: str) -> list[Text]:
     """Return the lines of a run that has ended."""
     tree = Tree(encoding)
     lines = []

@@ -6,12 +6,12 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack.results import to_plain_data
+from nornir_stack.results.plain_data import to_plain_data
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from nornir_stack.results import Report
+    from nornir_stack.results.report_data import ReportData
 
 _WIDEST_VALUE = 200
 _MOST_COLUMNS = 6
@@ -37,7 +37,7 @@ class AnswerTable:
     has_more: bool
 
 
-def final_values(report: Report) -> dict[str, Any]:
+def final_values(report: ReportData) -> dict[str, Any]:
     """Return what the last task of the last stage returned, by host.
 
     The result is empty if changes are pending, for a run that failed early, and for a decision that gave a reason, which is enough.
@@ -118,7 +118,7 @@ def short_text(value: Any) -> str:
     return text if len(text) <= _WIDEST_VALUE else text[: _WIDEST_VALUE - 3] + "..."
 
 
-def value_rows(report: Report) -> list[tuple[str, str, str]]:
+def value_rows(report: ReportData) -> list[tuple[str, str, str]]:
     """Return rows of field, value and hosts for the values of the last stage."""
     return rows_by_field({host: to_plain_data(value) for host, value in final_values(report).items()})
 

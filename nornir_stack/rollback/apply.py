@@ -7,9 +7,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from nornir_stack.command_log import send_logged
 from nornir_stack.commands import Command, command, sh
 from nornir_stack.connections import get_connection
+from nornir_stack.connections.command_log import send_logged
 from nornir_stack.errors import (
     ConnectError,
     LockedError,
@@ -21,16 +21,16 @@ from nornir_stack.errors import (
     UsageError,
 )
 from nornir_stack.paths import ROLLBACK_FOLDER
-from nornir_stack.redaction import redacted_end
+from nornir_stack.redaction.masking import redacted_end
 from nornir_stack.remote_files.diffs import write_diff
 from nornir_stack.remote_files.secret_modes import choose_mode
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.remote_files.states import FileState
+from nornir_stack.remote_files.user_texts import trace_reveals
 from nornir_stack.rollback import scripts
 from nornir_stack.rollback.losses import find_losses
 from nornir_stack.rollback.snapshot import Snapshot, parse_snapshot
 from nornir_stack.secret import Secret, reveal
-from nornir_stack.user_texts import trace_reveals
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

@@ -13,12 +13,13 @@ import pytest
 from rich.console import Console
 
 import nornir_stack
-from nornir_stack.chain import BoundTask, Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.shell.protocol import PRELUDE
+from nornir_stack.execution.chain_parts import BoundTask, Stage
 from nornir_stack.inventory import load
 from nornir_stack.lab import Lab, lab_of_inventory, why_unsupported
-from nornir_stack.reports.terminal import print_report
-from nornir_stack.selection import all_hosts
+from nornir_stack.reports.report import print_report
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.testing.ssh_server import USER, serving
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 
     from nornir.core import Nornir
 
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 __all__ = ["SshHost", "assert_idempotent", "boot_lab", "ssh_host"]
 

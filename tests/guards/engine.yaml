@@ -1,5 +1,5 @@
 dangerous:
-  nornir_stack/changes.py:
+  nornir_stack/changes/gate.py:
     danger: Sends every change, unless the run is dry, read-only, interrupted or late.
     tests:
       - tests/unit/execution/test_safety_rules.py
@@ -7,9 +7,13 @@ dangerous:
       - tests/unit/test_changes.py
       - tests/unit/test_changes_recent.py
       - tests/unit/test_promises.py
-    rules: [Deadline.with_timeout, Deadline.check, Deadline.check_finished, _is_dry_run, ChangeGate.read, ChangeGate.recent]
+    rules: [_is_dry_run, ChangeGate.read, ChangeGate.recent]
     survivors:
       "ChangeGate.recent: no operand: self.pending": The pending change has also discarded all earlier answers.
+  nornir_stack/changes/deadlines.py:
+    danger: Keeps a late or interrupted thread from changing its host.
+    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/test_changes.py, tests/unit/test_promises.py]
+    rules: [Deadline.with_timeout, Deadline.check, Deadline.check_finished]
   nornir_stack/node/commands.py:
     danger: Runs commands that can cut the connection.
     tests:
@@ -34,7 +38,7 @@ dangerous:
   nornir_stack/node/login_checks.py:
     danger: Stops the timer that would restore the keys of a host.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/test_login_files.py]
-  nornir_stack/peers.py:
+  nornir_stack/selection/peers.py:
     danger: Decides which hosts are interrupted together.
     tests: [tests/unit/execution/test_peers.py, tests/unit/test_promises.py]
   nornir_stack/execution/guards.py:
@@ -47,24 +51,24 @@ dangerous:
     danger: Runs the tasks of nr.run, which can stop services.
     tests: [tests/unit/execution/test_safety_rules.py, tests/unit/test_promises.py]
     rules: [_Calls.call, _Calls.give_turns]
-  nornir_stack/execution/run.py:
+  nornir_stack/chains/run.py:
     danger: Starts the stages of a chain function.
     tests: [tests/unit/execution/test_safety_rules.py, tests/unit/test_chain_functions.py, tests/unit/test_engine_rules.py]
     rules: [Run.ask, Run.include, Run._end_decision]
-  nornir_stack/cluster.py:
+  nornir_stack/chains/cluster.py:
     danger: Bootstraps a user's cluster, and restarts its members.
     tests: [tests/unit/test_cluster.py]
     rules: [MemberState.has_started, forming_blockers, barrier_problems]
     survivors:
       "forming_blockers: no filter: states[host].problem": The refusal only gets longer.
       "barrier_problems: no operand: 'no member'": Only a word of the message.
-  nornir_stack/watching.py:
+  nornir_stack/changes/watching.py:
     danger: Hands out connections in a dry run.
     tests: [tests/unit/test_promises.py]
   nornir_stack/execution/subtasks.py:
     danger: Keeps a dry subtask of a real run from changing its host.
     tests: [tests/unit/test_promises.py]
-  nornir_stack/execution/turns.py:
+  nornir_stack/changes/turns.py:
     danger: Decides when a host may stop a running service.
     tests: [tests/unit/execution/test_peers.py, tests/unit/execution/test_turns.py]
   nornir_stack/execution/host_tasks.py:
@@ -72,8 +76,8 @@ dangerous:
     tests: [tests/unit/execution/test_host_tasks.py, tests/unit/execution/test_safety_rules.py, tests/unit/test_chain.py]
     rules: [HostTasks.run, HostTasks._run_with_retries, _can_retry, downgrade_dry_run_failures]
   nornir_stack/execution/chain_run.py:
-    danger: Decides whether a chain goes on to the next step, batch or turn.
-    tests:
+    danger: Decides whether a chain goes on to the next step.
+    tests: &chain_tests
       - tests/unit/execution/test_safety_rules.py
       - tests/unit/test_engine_rules.py
       - tests/unit/test_chain_functions.py
@@ -82,25 +86,26 @@ dangerous:
       - tests/unit/execution/test_turns.py
       - tests/unit/test_promises.py
       - tests/unit/test_chain.py
-    rules:
-      - ChainRun.run_step
-      - ChainRun._is_stopping
-      - ChainRun.end_decision
-      - ChainRun._left_out_hosts
-      - ChainRun._blocker_of
-      - ChainRun._judge_batch
-      - ChainRun._give_stage_turns
-      - ChainRun.give_turns
-      - ChainRun._ask_guards
-      - ChainRun._check_result
-      - ChainRun._wait_for_check
+    rules: [run_step, end_decision]
+  nornir_stack/execution/stage_run.py:
+    danger: Decides whether a stage goes on to the next batch or turn.
+    tests: *chain_tests
+    rules: [_left_out_hosts, _blocker_of, _judge_batch, _give_stage_turns]
     survivors:
-      "ChainRun.lock: no call: interruption.wait(_MAX_PAUSE / 2)": Only a pause between two attempts.
-      "ChainRun._wait_for_check: no call: self.state.aborted.wait(pause)": Only a pause between two reads.
-      "ChainRun._wait_for_check: never: problems != reported": Only a line of the progress.
-      "ChainRun._wait_for_check: no operand: problems": Without problems, the lines below change nothing.
-      "ChainRun._judge_batch: no operand: report.reason": Only the text of the problem.
-  nornir_stack/chain.py:
+      "_judge_batch: no operand: report.reason": Only the text of the problem.
+  nornir_stack/execution/checks.py:
+    danger: Decides whether the checks and the guards let a host be interrupted.
+    tests: *chain_tests
+    rules: [give_turns, ask_guards, check_result, wait_for_check]
+    survivors:
+      "wait_for_check: no call: context.state.aborted.wait(pause)": Only a pause between two reads.
+      "wait_for_check: never: problems != reported": Only a line of the progress.
+      "wait_for_check: no operand: problems": Without problems, the lines below change nothing.
+  nornir_stack/execution/run_context.py:
+    danger: Keeps other runs away, and decides whether an interruption stops the run.
+    tests: *chain_tests
+    rules: [RunContext.is_stopping]
+  nornir_stack/execution/chain_parts.py:
     danger: Decides whether a check passes, and what may run in the background.
     tests:
       - tests/unit/execution/test_safety_rules.py
@@ -110,7 +115,7 @@ dangerous:
       - tests/unit/test_promises.py
       - tests/unit/test_chain.py
     rules: [Check.judge, Stage.__post_init__, Stage.interrupts_hosts, _batch_size]
-  nornir_stack/redaction.py:
+  nornir_stack/redaction/masking.py:
     danger: Keeps secrets out of reports, and decides which files others must not read.
     tests: [tests/unit/test_redaction.py, tests/unit/test_secret.py, tests/unit/remote_files/test_secret_files.py]
     rules: [contains_secret, redact_data, redact_line, _is_secret, redact_lines, _redact_key_line, _redact_removed]

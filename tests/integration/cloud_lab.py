@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 ADMIN, SERVICE = "adminpass", "swiftpass"
 # One uwsgi process, because the packaged number starts slowly. MariaDB, because in SQLite Keystone's readers lock out its

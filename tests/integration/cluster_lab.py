@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 DB = ("db1", "db2", "db3")
 # Settings of a small cluster, for tests without an inventory folder.

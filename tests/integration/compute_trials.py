@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 from uuid import NAMESPACE_DNS, uuid5
 
-from nornir_stack.chain import Chain, Check, Stage, bind
-from nornir_stack.execution.threads import survey
-from nornir_stack.selection import hosts, role
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Check, Stage, bind
+from nornir_stack.execution.host_runner import survey
+from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.openstack.config.apply import edit_file
 from nornir_stack.tasks.openstack.nova.node_rules import DISABLED_REASON_PREFIX
@@ -28,7 +29,8 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, Survey
+    from nornir_stack.reports.report import Report
+    from nornir_stack.reports.survey import Survey
 
 CLOUD = role("cloud")
 RAM = 64  # MiB of each instance

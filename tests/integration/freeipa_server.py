@@ -10,8 +10,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nornir_stack import vm_image
-from nornir_stack.lab import images
+from nornir_stack.lab import debian_files, images
 from nornir_stack.lab.host_system import run
 from tests.integration.cloud_lab import address, enter
 
@@ -38,7 +37,7 @@ def build_image() -> Path:
 
 
 def _compile(tree: Path, script: str) -> None:
-    sources = vm_image.apt_sources("trixie", f"{images.MIRROR_URL}/debian")
+    sources = debian_files.apt_sources("trixie", f"{images.MIRROR_URL}/debian")
     sources += [line.replace("deb ", "deb-src ", 1) for line in sources]
     (tree / "etc/apt/sources.list").write_text("\n".join(sources) + "\n")
     shutil.copy("/etc/resolv.conf", tree / "etc/resolv.conf")

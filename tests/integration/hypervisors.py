@@ -14,11 +14,12 @@ from nornir.core.configuration import Config, LoggingConfig
 from nornir.core.inventory import ConnectionOptions, Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
 from nornir.plugins.runners import ThreadedRunner
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.local import LocalPlugin, LocalTransport
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.connections.shell.connection import ShellConnection
-from nornir_stack.selection import hosts
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import hosts
 from tests.integration.libvirtd import libvirtd
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from nornir_stack.connections.local import LocalProcess
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 _UUID = "6f1c2f5e-0000-4000-8000-00000000000"
 _ROLES = ("hypervisor", "vm", "storage", "network")

@@ -19,8 +19,8 @@ from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from nornir_stack.chain import Chain
-    from nornir_stack.execution.events import Event
+    from nornir_stack.chains.chain import Chain
+    from nornir_stack.results.events import Event
 
 CHAINS: dict[str, Callable[[], Chain]] = {"form": deploy, "recover": recover, "roll": rolling_restart}
 LOCK_SECONDS = 300.0  # commands of a killed controller hold the lock while they run

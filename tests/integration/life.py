@@ -18,8 +18,8 @@ from tests.integration.cluster_lab import DATADIR, PASSWORD, WAIT_SECONDS, Clust
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from nornir_stack.chain import Chain
-    from nornir_stack.results import Report
+    from nornir_stack.chains.chain import Chain
+    from nornir_stack.reports.report import Report
 
 WIPE = f"find {DATADIR} -mindepth 1 -delete"
 FLAG = f"sed -i 's/^safe_to_bootstrap:.*/safe_to_bootstrap: 1/' {DATADIR}/grastate.dat"

@@ -7,10 +7,11 @@ from contextlib import contextmanager
 from difflib import unified_diff
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.lab import host_system as machine
-from nornir_stack.results import Status
-from nornir_stack.selection import role
+from nornir_stack.results.status import Status
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
 from nornir_stack.tasks.networking.links import links
 from tests.integration.conftest import nornir
@@ -19,7 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, TaskReport
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.report_data import TaskReport
 
 WITHIN = 8.0  # timeout of a change that is rolled back
 GRACE = 20.0  # seconds for two busy cores

@@ -16,12 +16,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from nornir_stack.cli.init.cloud_files import IMAGE_URL
+from nornir_stack.lab.debian_files import apt_sources
 from nornir_stack.lab.host_system import run, wait_for
 from nornir_stack.lab.images import MIRROR_URL, bootstrap, cached_build
-from nornir_stack.results import Report
+from nornir_stack.reports.report import Report
 from nornir_stack.tasks.vm.guest.naming import mac_of
 from nornir_stack.tasks.vm.images import BASE_PACKAGES
-from nornir_stack.vm_image import apt_sources
 from tests import ROOT
 from tests.integration.cloud_lab import TAPS, address, enter
 from tests.own_python import copy_python

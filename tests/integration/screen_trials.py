@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack.chain import Chain, Stage, bind
-from nornir_stack.selection import role
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.nova.console import console_url, deploy_console
 from nornir_stack.tasks.openstack.nova.console_check import probe_spice, spice_problem
 from tests.integration.cloud_lab import address, asked, enter, well

@@ -15,7 +15,7 @@ from rich.console import Console
 
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.history import read_report
-from nornir_stack.reports.terminal import print_report
+from nornir_stack.reports.report import print_report
 from tests import ROOT
 
 if TYPE_CHECKING:

@@ -10,17 +10,18 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
-from nornir_stack.chain import bind as do_task
-from nornir_stack.changes import RunState
+from nornir_stack.chains.chain import Chain
+from nornir_stack.changes.run_state import RunState
 from nornir_stack.commands import command, sh
 from nornir_stack.errors import ConnectionLostError, LockedError, RefusedError, RollbackError, RolledBackError
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.execution.chain_parts import bind as do_task
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.node import Node
 from nornir_stack.paths import HOST_FOLDER, ROLLBACK_FOLDER
 from nornir_stack.rollback import scripts
 from nornir_stack.rollback.apply import Rollback, WriteFile, _Confirmation, apply_with_rollback
-from nornir_stack.selection import role
+from nornir_stack.selection.selectors import role
 from tests import ROOT
 from tests.integration.conftest import nornir
 from tests.integration.link_trials import asking_from_afar, not_forwarding
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.commands import Command
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
     Step = Command | WriteFile
 

@@ -16,10 +16,11 @@ from urllib.parse import quote
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.secret import Secret
-from nornir_stack.selection import hosts
+from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import parse_record
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact
 from nornir_stack.tasks.openstack.ceilometer.mongodb_compact import compact_mongodb
@@ -32,9 +33,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
-    from nornir_stack.chain import BoundTask
+    from nornir_stack.execution.chain_parts import BoundTask
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 # the last server with the shell in which the collectors are written
 PACKAGES = ("mongodb=5.0", "mongo-tools=100")

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
-from nornir_stack.results import Status
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.results.status import Status
 from nornir_stack.secret import Secret
-from nornir_stack.selection import hosts
+from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.openstack.ceilometer.retention import retention
 from nornir_stack.tasks.openstack.config.apply import apply, host_files
 from tests.integration.conftest import nornir
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 L3 = "/etc/neutron/l3_agent.ini"
 NEUTRON = "/etc/neutron/neutron.conf"

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 # A usual installation by hand: the file that Debian suggests, host names instead of addresses, the package's data folder, a
 # password for root in addition to the socket, a binary log, a user with a host name, and defaults for everything else.

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 # A backup waits until this lock is released (BACKUP STAGE, MariaDB manual).
 HOLD = "systemd-run --quiet --unit=hold mariadb -e 'BACKUP STAGE START; DO SLEEP(600)'"

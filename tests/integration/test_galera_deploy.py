@@ -12,7 +12,7 @@ import pymysql
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.results import Status
+from nornir_stack.results.status import Status
 from tests.integration.cluster_lab import (
     CONFIG,
     DATADIR,
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 CHECKED = ["cluster/replication/write test row", "cluster/replication/write", "cluster/replication/verify"]
 # A member that somebody configured by hand: in another file, with the names that the inventory has for cluster and members.

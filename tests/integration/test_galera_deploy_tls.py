@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.execution.threads import survey
+from nornir_stack.execution.host_runner import survey
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 _ROW = "UPDATE my_test_db.account SET balance = balance - 1 WHERE id = 1"
 # Galera refuses XA START (ERROR 1235), so the server runs without Galera. It is killed after XA PREPARE.

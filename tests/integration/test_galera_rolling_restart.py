@@ -11,7 +11,7 @@ import pymysql
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.results import Status
+from nornir_stack.results.status import Status
 from nornir_stack.tasks import networking
 from nornir_stack.tasks.galera.add_member import add_member, replace_member
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
     from tests.integration.bank import Bank
 
 NEWER = """

@@ -24,8 +24,8 @@ from tests.integration.life import Life, well
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from nornir_stack.execution.events import Event
     from nornir_stack.lab import Lab
+    from nornir_stack.results.events import Event
 
 pytestmark = [pytest.mark.parametrize("victim", ["worker", "scheduler"])]
 

@@ -10,18 +10,19 @@ from nornir.core.configuration import Config, LoggingConfig
 from nornir.core.inventory import ConnectionOptions, Defaults, Groups, Host, Hosts, Inventory
 from nornir.plugins.runners import ThreadedRunner
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
-from nornir_stack.selection import all_hosts
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.openstack.gnocchi.archive_policies import PolicyStep, archive_policy, list_archive_policies
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from nornir_stack.chain import BoundTask
+    from nornir_stack.execution.chain_parts import BoundTask
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 # openstacksdk warns about a library that it does not use here
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]

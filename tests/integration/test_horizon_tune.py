@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.results import Status
+from nornir_stack.results.status import Status
 from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS
 from nornir_stack.tasks.openstack.horizon.tune import tune, tune_host
 from tests.integration.conftest import nornir
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 pytestmark = pytest.mark.cloud
 SETTINGS = "/etc/openstack-dashboard/local_settings.py"

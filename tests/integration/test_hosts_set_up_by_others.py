@@ -14,12 +14,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.lab import host_system as machine
 from nornir_stack.node import Node
-from nornir_stack.redaction import MASK
-from nornir_stack.reports.terminal import print_report
-from nornir_stack.selection import hosts
+from nornir_stack.redaction.masking import MASK
+from nornir_stack.reports.report import print_report
+from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.galera.adopt import adopt
 from nornir_stack.tasks.galera.deploy import deploy as deploy_cluster
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
@@ -37,7 +38,8 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, Result
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.task_result import Result
 
 FOLDER = Path(__file__).parent / "profiles"
 # A backend's health endpoint for load balancers

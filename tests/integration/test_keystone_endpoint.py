@@ -10,13 +10,14 @@ from nornir.core.configuration import Config, LoggingConfig
 from nornir.core.inventory import ConnectionOptions, Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
 from nornir.plugins.runners import ThreadedRunner
 
-from nornir_stack.chain import Chain, Check, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Status
+from nornir_stack.execution.chain_parts import Check, Stage, bind
+from nornir_stack.results.status import Status
 from nornir_stack.secret import Secret
-from nornir_stack.selection import role
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.keystone.catalog import catalog, endpoint
 
 if TYPE_CHECKING:
@@ -26,7 +27,8 @@ if TYPE_CHECKING:
     from openstack.connection import Connection
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, Survey
+    from nornir_stack.reports.report import Report
+    from nornir_stack.reports.survey import Survey
     from nornir_stack.tasks.openstack.keystone.catalog import Catalog
 
 # openstacksdk warns about its own calls and defaults

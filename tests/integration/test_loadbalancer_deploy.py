@@ -13,14 +13,17 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.commands import sh
 from nornir_stack.connections import get_shell
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.lab import host_system as machine
 from nornir_stack.node import Node
-from nornir_stack.results import Report, Result, Status
+from nornir_stack.reports.report import Report
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
 from nornir_stack.secret import Secret
-from nornir_stack.selection import hosts, role
+from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.settings import settings_of
 from nornir_stack.tasks import galera, loadbalancer, web
 from nornir_stack.tasks.galera.health_endpoint import check_health, drain

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Check, Stage, bind
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Check, Stage, bind
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.selection import hosts, role
+from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.loadbalancer.deploy import deploy
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Survey
+    from nornir_stack.reports.survey import Survey
     from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState
     from tests.integration.bank import Bank
 

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Check, Stage, bind
-from nornir_stack.results import Status
-from nornir_stack.selection import all_hosts
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Check, Stage, bind
+from nornir_stack.results.status import Status
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.maintenance.disk_usage import disk_usage, full_disk_problems
 from nornir_stack.tasks.maintenance.limit_logs import JOURNAL, limit_logs, rotate_large_logs
 from nornir_stack.tasks.maintenance.rotate_logs import CONFIG, FOLDER, UNIT, logrotate_rule, rotate_logs, truncate_log
@@ -17,9 +18,9 @@ from tests.integration.conftest import nornir
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from nornir_stack.chain import BoundTask
+    from nornir_stack.execution.chain_parts import BoundTask
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 LOG = "/var/log/trial/big.log"
 PATHS = ["/var/log/trial/*.log"]

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 NODES = ("look1", "look2")
 # A service that fails during the upgrade, because an apt hook kills it.

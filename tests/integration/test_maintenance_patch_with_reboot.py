@@ -6,12 +6,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.commands import sh
-from nornir_stack.execution.threads import survey
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.execution.host_runner import survey
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.node import Node
-from nornir_stack.selection import hosts, shell_hosts
+from nornir_stack.selection.selectors import hosts, shell_hosts
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.member.declared import DB as DB_ROLE
 from nornir_stack.tasks.galera.member.observe import member_status
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
     from tests.integration.usermode import Machine
 
 CONTAINERS = ["db1", "db2"]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.execution.threads import survey
+from nornir_stack.execution.host_runner import survey
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.declared import DB as DB_ROLE

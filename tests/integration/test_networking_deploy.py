@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
-from nornir_stack.selection import role
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.networking.deploy import deploy
 from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.services import services

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.selection import role
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.networking.backends import netplan, networkd
 from nornir_stack.tasks.networking.backends import networkmanager as keyfile
 from nornir_stack.tasks.networking.planning.dns import DnsConfig
@@ -33,7 +34,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, TaskReport
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.report_data import TaskReport
     from nornir_stack.tasks.networking.services import OnOff
     from nornir_stack.tasks.networking.settings import NetworkSettings
 

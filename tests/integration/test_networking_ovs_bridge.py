@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Node, survey
-from nornir_stack.chain import Chain, Stage, bind
-from nornir_stack.results import Status
-from nornir_stack.selection import role
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.results.status import Status
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, AGENT_UNIT, bridge_mappings
 from nornir_stack.tasks.openstack.neutron.ovn import require_own_chassis
@@ -25,7 +26,8 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, Result
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.task_result import Result
 
 NETWORK = role("network")
 NIC = "nic2"

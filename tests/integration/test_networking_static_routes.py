@@ -9,9 +9,10 @@ from nornir.core.inventory import ConnectionOptions
 from nornir_netmiko import netmiko_multiline
 
 from nornir_stack import DeviceClient, Node
-from nornir_stack.chain import Chain, Stage
-from nornir_stack.results import Status
-from nornir_stack.selection import role
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.results.status import Status
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.networking.static_routes import static_routes
 from tests.integration.conftest import nornir
 
@@ -21,7 +22,8 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, TaskReport
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.report_data import TaskReport
 
 # Operators log in to vtysh. staticd and zebra always run.
 PREPARE = r"""

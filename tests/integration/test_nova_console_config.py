@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.secret import Secret
-from nornir_stack.selection import role
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.keystone.ldap import deploy_ldap
 from nornir_stack.tasks.openstack.nova.console import console_config, deploy_console
 from nornir_stack.tasks.openstack.nova.console_check import NOVA_CONF

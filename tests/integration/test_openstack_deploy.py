@@ -15,11 +15,12 @@ import pytest
 from ruamel.yaml import YAML
 
 import nornir_stack
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.cli.main import main
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.inventory import load
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.selection import role
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.maintenance.purge import purge
 from nornir_stack.tasks.openstack.cinder.diagnose import diagnose
 from nornir_stack.tasks.openstack.deploy import deploy
@@ -68,7 +69,7 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
     from nornir_stack.tasks.openstack.nova.instance_plan import InstanceState
 
 # openstacksdk warns about its own calls and defaults

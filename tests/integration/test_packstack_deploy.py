@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import hosts, survey
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.secret import Secret
-from nornir_stack.selection import all_hosts
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.openstack.packstack.deploy import deploy, read_answers
 from nornir_stack.tasks.openstack.packstack.run import ANSWERS, STATE, check_end, status
 from nornir_stack.tasks.system.hostnames import hosts_file
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 MASTER, ADMIN = "the-packs-lab-master-q8Zr1mVx", "the-packs-lab-admin"
 PROGRAM = "/usr/local/bin/packstack"

@@ -9,15 +9,16 @@ from typing import TYPE_CHECKING
 import pytest
 from nornir.core.inventory import ConnectionOptions
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.cli.main import main
 from nornir_stack.commands import sh
 from nornir_stack.connections import get_shell
 from nornir_stack.connections.libvirt import _ssh_program, jump_config
 from nornir_stack.errors import ConnectError, ConnectReason, TimedOutError
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.inventory import load
 from nornir_stack.secret import Secret
-from nornir_stack.selection import all_hosts
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.sysctl import sysctl
 from tests.integration.conftest import nornir
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 # only the jump host can connect to its sshd
 BEHIND = r"""

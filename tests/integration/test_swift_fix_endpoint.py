@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 # openstacksdk warns about its own calls and defaults
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.changes import RunState
-from nornir_stack.errors import CommandError, RefusedError, RolledBackError
+from nornir_stack.changes.run_state import RunState
+from nornir_stack.commands import CommandError
+from nornir_stack.errors import RefusedError, RolledBackError
 from nornir_stack.node import Node
 from nornir_stack.tasks.system.data_disk import data_disk
 from nornir_stack.tasks.system.mounts import require_mount
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
 MOUNT = "/srv/db"
 UNIT = "[Service]\nExecStart=/bin/sleep infinity\n"

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.changes import RunState
+from nornir_stack.changes.run_state import RunState
 from nornir_stack.errors import RefusedError
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
 from nornir_stack.tasks.system.firewall import NO_FIREWALL, firewall, port_status
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
 SERVED = """\
 [Service]

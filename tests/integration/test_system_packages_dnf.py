@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.results import Report, Status
+from nornir_stack.reports.report import Report
+from nornir_stack.results.status import Status
 from nornir_stack.tasks.galera.setup.package_upgrade import CHECK_UPDATE, parse_check_update
 from nornir_stack.tasks.maintenance.check_health import check_health, host_health
 from nornir_stack.tasks.maintenance.health.checks.packages import PACKAGES

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
 PACKAGES = ("policycoreutils-python-utils", "selinux-policy-default")
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.changes import RunState
+from nornir_stack.changes.run_state import RunState
 from nornir_stack.errors import RefusedError
 from nornir_stack.tasks.system.data_disk import data_disk
 from nornir_stack.tasks.system.swap import swap_file
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
 MOUNT, PATH = "/srv/swap", "/srv/swap/swapfile"
 

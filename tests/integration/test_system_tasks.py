@@ -8,13 +8,16 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.commands import sh
 from nornir_stack.connections import get_shell
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.node import Node
-from nornir_stack.results import Report, Result, Status
+from nornir_stack.reports.report import Report
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
 from nornir_stack.secret import Secret
-from nornir_stack.selection import all_hosts
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.system.authorized_keys import authorized_keys
 from nornir_stack.tasks.system.automatic_updates import UNATTENDED_UPGRADES_FILE, exclude_from_updates
 from nornir_stack.tasks.system.clock import clock

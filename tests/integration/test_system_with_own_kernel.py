@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.commands import command, sh
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.node import Node
 from nornir_stack.rollback.apply import Rollback, apply_with_rollback
-from nornir_stack.selection import hosts
+from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.networking.deploy import deploy
 from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
@@ -36,7 +37,8 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, Result
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.task_result import Result
 
 NODES = ("node1", "node2")
 DATA = {"node1": "172.16.1.1/24", "node2": "172.16.1.2/24"}

@@ -13,11 +13,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from nornir.core.inventory import ConnectionOptions, Group, Host, ParentGroups
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.commands import sh
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.lab.host_system import run, wait_for
 from nornir_stack.node import Node
-from nornir_stack.selection import hosts
+from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.storage.lvm import volume_groups
 from nornir_stack.tasks.vm.create import create
 from nornir_stack.tasks.vm.images import image
@@ -37,7 +38,8 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, Result
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.task_result import Result
 
 PACKAGES = ("dnsmasq-base", "iptables", "libvirt-daemon-system", "lvm2", "netcat-openbsd", "qemu-system-x86", "qemu-utils")
 GROUPS = {"hv1": "vg-one", "hv2": "vg-two"}

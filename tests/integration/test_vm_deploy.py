@@ -15,10 +15,11 @@ from typing import TYPE_CHECKING, Any
 import libvirt
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.libvirt import LibvirtConnection, _ssh_program, libvirt_uri
 from nornir_stack.errors import ConnectError, LibvirtError
-from nornir_stack.selection import hosts, role
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.tasks.vm.create import create
 from nornir_stack.tasks.vm.deploy import create_images, deploy
 from nornir_stack.tasks.vm.guest.naming import mac_of

@@ -24,7 +24,7 @@ from tests.integration.libvirtd import reason_against
 if TYPE_CHECKING:
     from nornir.core.task import Task
 
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
 pytestmark = pytest.mark.skipif(bool(reason_against()), reason=reason_against())
 # images are built once and kept, like the images of the lab

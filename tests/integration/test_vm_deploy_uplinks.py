@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Node, apply_with_rollback, command
-from nornir_stack.chain import Chain, Stage
-from nornir_stack.results import Status
-from nornir_stack.selection import role
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.results.status import Status
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
 from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.vm.deploy_uplinks import PublicRanges, deploy_uplinks, load_uplink_rules, uplink_rules
@@ -26,7 +27,8 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Report, Result
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.task_result import Result
 
 CARDS = {
     "up1": {"out1": "outside"},

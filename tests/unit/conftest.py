@@ -29,15 +29,15 @@ USER_SETTINGS = ("XDG_STATE_HOME", "NORNIR_STACK_INVENTORY", "SSH_AUTH_SOCK", "F
 @pytest.fixture(autouse=True)
 def _secrets_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
     """Start each test without revealed secrets. A process redacts all secrets that it has revealed."""
-    monkeypatch.setattr("nornir_stack.redaction._revealed", set())
-    monkeypatch.setattr("nornir_stack.redaction._parts", set())
-    monkeypatch.setattr("nornir_stack.reveals._by_host", {})
+    monkeypatch.setattr("nornir_stack.redaction.masking._revealed", set())
+    monkeypatch.setattr("nornir_stack.redaction.masking._parts", set())
+    monkeypatch.setattr("nornir_stack.redaction.reveals._by_host", {})
 
 
 @pytest.fixture(autouse=True)
 def _clusters_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
     """Start each test without the clusters that other tests and their modules have created."""
-    monkeypatch.setattr("nornir_stack.peers._clusters", {})
+    monkeypatch.setattr("nornir_stack.selection.peers._clusters", {})
 
 
 @pytest.fixture(autouse=True)

@@ -8,7 +8,7 @@ import threading
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from nornir_stack.execution.events import Event
+    from nornir_stack.results.events import Event
 
 
 class CtrlC:

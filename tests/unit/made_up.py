@@ -9,17 +9,18 @@ from typing import TYPE_CHECKING
 from nornir.core.task import Task
 
 from nornir_stack import Run, chain
-from nornir_stack.chain import Chain, Check, Plan, Stage, bind
-from nornir_stack.changes import ChangeGate
+from nornir_stack.chains.chain import Chain
+from nornir_stack.changes.gate import ChangeGate
 from nornir_stack.errors import ConnectError, RefusedError
-from nornir_stack.results import Result
+from nornir_stack.execution.chain_parts import Check, Plan, Stage, bind
+from nornir_stack.results.task_result import Result
 from nornir_stack.secret import Secret
-from nornir_stack.selection import all_hosts, hosts, role
+from nornir_stack.selection.selectors import all_hosts, hosts, role
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from nornir_stack.results import Survey
+    from nornir_stack.reports.survey import Survey
 
 MEMBERS = role("member")
 DIFF = "--- /etc/a.conf\n+++ /etc/a.conf\n@@ -1 +1 @@\n-a = 1\n+a = 2\n"

@@ -30,7 +30,8 @@ import pytest
 from nornir.core import Nornir
 
 from nornir_stack import Chain, Run, Selector, Stage, Survey, all_hosts, connections
-from nornir_stack.changes import ChangeGate, SignalEvent
+from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.run_state import SignalEvent
 from nornir_stack.commands import Command, Output
 from nornir_stack.errors import ConnectError, ConnectReason
 from nornir_stack.remote_files.shell import file_commands
@@ -44,8 +45,8 @@ if TYPE_CHECKING:
     from nornir.core.configuration import Config
     from nornir.core.inventory import Host
 
-    from nornir_stack.chain import BoundTask
-    from nornir_stack.results import Report
+    from nornir_stack.execution.chain_parts import BoundTask
+    from nornir_stack.reports.report import Report
 
 Rows = list[dict[str, Any]]
 DEBIAN_13 = 'ID=debian\nVERSION_ID="13"\nVERSION_CODENAME=trixie\n'
@@ -317,7 +318,11 @@ class _Clock(threading.local):
 
 
 _CLOCK = _Clock()
-_WAITING_MODULES = ("nornir_stack.tasks.", "nornir_stack.execution.chain_run", "nornir_stack.node.commands")
+_WAITING_MODULES = (
+    "nornir_stack.tasks.",
+    *(f"nornir_stack.execution.{name}" for name in ("chain_run", "stage_run", "checks", "run_context")),
+    "nornir_stack.node.commands",
+)
 
 
 def skip_waits(patch: pytest.MonkeyPatch) -> None:

@@ -8,10 +8,15 @@ from typing import TYPE_CHECKING
 import pytest
 
 import nornir_stack
-from nornir_stack.alerts import MAX_LINES, Incident, Problems, alert, describe_change, job_lock, open_incidents, report_lines
 from nornir_stack.errors import LockedError
 from nornir_stack.execution.history import new_run
-from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport
+from nornir_stack.notifications.incident_files import job_lock, open_incidents
+from nornir_stack.notifications.message_text import MAX_LINES
+from nornir_stack.notifications.problems import Incident, Problems, report_lines
+from nornir_stack.notifications.when_to_send import alert, describe_change
+from nornir_stack.reports.report import Report
+from nornir_stack.results.report_data import HostReport, StageReport, TaskReport
+from nornir_stack.results.status import Status
 
 if TYPE_CHECKING:
     from pathlib import Path

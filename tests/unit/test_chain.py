@@ -17,17 +17,17 @@ from hypothesis import strategies as st
 from nornir.core.task import Task
 from nornir.plugins.runners import SerialRunner
 
-from nornir_stack.chain import Chain, Check, Plan, Stage, batches, bind, interrupts_host
-from nornir_stack.changes import ChangeGate, RunState
+from nornir_stack.chains.chain import Chain
+from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.run_state import RunState
+from nornir_stack.commands import CommandError
 from nornir_stack.connections.local import LocalTransport
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.errors import (
     AuthenticationError,
-    CommandError,
     ConnectError,
     ConnectReason,
-    Interrupted,
     LockedError,
     NornirStackError,
     RefusedError,
@@ -35,14 +35,18 @@ from nornir_stack.errors import (
     UsageError,
 )
 from nornir_stack.execution import locks
+from nornir_stack.execution.chain_parts import Check, Plan, Stage, batches, bind, interrupts_host
 from nornir_stack.execution.history import list_runs, read_report
+from nornir_stack.execution.host_runner import HostRunner, survey
 from nornir_stack.execution.locks import inventory_lock
-from nornir_stack.execution.threads import HostRunner, survey
 from nornir_stack.node import Node
-from nornir_stack.peers import separate_peers
-from nornir_stack.results import Report, Result, Status, Survey
+from nornir_stack.reports.report import Interrupted, Report
+from nornir_stack.reports.survey import Survey
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
 from nornir_stack.secret import Secret
-from nornir_stack.selection import all_hosts, hosts, role
+from nornir_stack.selection.peers import separate_peers
+from nornir_stack.selection.selectors import all_hosts, hosts, role
 from nornir_stack.settings import Size
 from nornir_stack.tasks.maintenance.power import shutdown
 from nornir_stack.tasks.system.packages import packages
@@ -56,7 +60,7 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
     from nornir.core.inventory import Host
 
-    from nornir_stack.execution.events import Event
+    from nornir_stack.results.events import Event
 
 DB = role("db")
 

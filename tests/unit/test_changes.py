@@ -10,7 +10,8 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import Node
-from nornir_stack.changes import ChangeGate, Deadline, set_deadline
+from nornir_stack.changes.deadlines import Deadline, set_deadline
+from nornir_stack.changes.gate import ChangeGate
 from nornir_stack.errors import CancelledError, TimedOutError, UnwatchedError
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, reasons

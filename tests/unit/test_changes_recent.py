@@ -10,7 +10,7 @@ import pytest
 from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, Result, Stage, all_hosts, hosts, survey
-from nornir_stack.chain import Plan
+from nornir_stack.execution.chain_parts import Plan
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Cluster, MemberState, Node, Result, Survey, UsageError, command, hosts, interrupts_host, role
+from nornir_stack.chains.cluster import barrier_problems
 from nornir_stack.cli.arguments import arguments
-from nornir_stack.cluster import barrier_problems
 from nornir_stack.execution.runner import StackRunner
 from nornir_stack.tasks.maintenance.patch import patch
 from tests.unit.fleets import fleet
@@ -381,5 +381,6 @@ def test_a_cluster_can_leave_its_hosts_unguarded(kv: Model) -> None:
 
 def test_no_import_of_the_library_adds_a_guard() -> None:
     """Otherwise the checks of a command would depend on which other domains the program has used."""
-    script = "import nornir_stack.tasks.site.deploy_cloud, nornir_stack.tasks.ceph.deploy, nornir_stack.peers as p; assert not p._clusters"
+    script = "import nornir_stack.tasks.site.deploy_cloud, nornir_stack.tasks.ceph.deploy\n"
+    script += "from nornir_stack.selection.peers import _clusters; assert not _clusters"
     subprocess.run([sys.executable, "-c", script], check=True)

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.openstack.nova.settings import GlanceImage, NovaSettings
 from nornir_stack.tasks.site.deploy_cloud import image_file_blockers
 from nornir_stack.tasks.site.machines.requirements import hostname_blockers

@@ -15,22 +15,25 @@ from nornir.core.plugins.connections import ConnectionPluginRegister
 from nornir.core.task import Task
 
 import nornir_stack
-from nornir_stack.chain import Chain, Stage, bind
-from nornir_stack.changes import SignalEvent
+from nornir_stack.chains.chain import Chain
+from nornir_stack.changes.run_state import SignalEvent
 from nornir_stack.cli.registry import entries
 from nornir_stack.connections import get_connection
 from nornir_stack.connections.openstack import OpenStackClient
 from nornir_stack.connections.plugins import register_connections
-from nornir_stack.errors import Interrupted, NornirStackError, UsageError
+from nornir_stack.errors import NornirStackError, UsageError
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.execution.history import read_events
+from nornir_stack.execution.host_runner import survey
 from nornir_stack.execution.requirements import require_installed
-from nornir_stack.execution.threads import survey
 from nornir_stack.node import Node
 from nornir_stack.remote_files.lines import edit_lines
 from nornir_stack.remote_files.states import DIFF_BYTES
-from nornir_stack.results import Report, Result, Status
+from nornir_stack.reports.report import Interrupted, Report
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
 from nornir_stack.secret import Secret
-from nornir_stack.selection import Selector, all_hosts, role
+from nornir_stack.selection.selectors import Selector, all_hosts, role
 from tests.unit.fleets import fleet
 from tests.unit.used_clients import used_clients
 
@@ -41,7 +44,7 @@ if TYPE_CHECKING:
     from nornir.core import Nornir
     from nornir.core.inventory import Host
 
-    from nornir_stack.execution.events import Event
+    from nornir_stack.results.events import Event
 
 
 @pytest.fixture

@@ -10,19 +10,20 @@ import pytest
 from nornir.core.task import Task
 from rich.console import Console
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.node import Node
 from nornir_stack.reports.html import render_page
-from nornir_stack.reports.terminal import print_report
-from nornir_stack.results import Result
-from nornir_stack.selection import all_hosts
+from nornir_stack.reports.report import print_report
+from nornir_stack.results.task_result import Result
+from nornir_stack.selection.selectors import all_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from nornir.core import Nornir
 
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
     Run = Callable[..., Report]
 

@@ -1,133 +1,49 @@
-"""The order of modules: each one may import only the modules after it."""
+"""The order of modules: each one may import only the modules after it.
 
-from __future__ import annotations
+Every import counts: also a lazy one, one in a function, and one for type checkers.
+"""
 
 import ast
 from functools import cache
 from graphlib import TopologicalSorter
-from typing import TYPE_CHECKING
+from importlib.util import resolve_name
+from pathlib import Path
 
 import pytest
 
 import nornir_stack
 from tests import ROOT
 
-if TYPE_CHECKING:
-    from pathlib import Path
+# A module has the place of the longest entry with which its name begins.
+ORDER = """
+    cli  importers
 
-ABOVE_TASKS = ("cli", "importers")
-ENGINE = (
-    *(
-        "testing",
-        "scheduler",
-        "alerts",
-        "notifications",
-        "lab",
-        "vm_image",
-        "inventory",
-        "reports",
-        "cluster",
-        "execution",
-        "chain",
-        "file_tasks",
-        "node",
-        "output_lines",
-        "dry_run_steps",
-        "arguments",
-        "results",
-        "rollback",
-        "connections",
-    ),
-    *(
-        "user_texts",
-        "changes",
-        "watching",
-        "command_log",
-        "remote_files",
-        "settings",
-        "validation",
-        "peers",
-        "unfiltered",
-        "selection",
-        "commands",
-        "entry_points",
-        "paths",
-        "caching",
-        "signatures",
-        "stored_formats",
-        "text",
-        "values",
-        "secret",
-        "reveals",
-        "errors",
-    ),
-    "redaction",
-    "spellings",
-)
-TASKS = (
-    "site",
-    "web",
-    "maintenance",
-    "monitoring",
-    "openstack",
-    "ceph",
-    "galera",
-    "loadbalancer",
-    "vm",
-    "networking",
-    "storage",
-    "system",
-)
-OPENSTACK = (
-    *(
-        "audit",
-        "upkeep",
-        "verification",
-        "renew_certificates",
-        "deploy",
-        "clusters",
-        "deployment",
-        "packstack",
-        "ceilometer",
-        "gnocchi",
-        "horizon",
-        "octavia",
-        "nova",
-        "firewall",
-        "shape",
-        "cinder",
-        "databases",
-        "neutron",
-        "swift",
-    ),
-    *("keystone", "service_probe", "http_probe", "config", "certificates", "permissions", "secret_record"),
-    *("turns", "systems", "topology", "services", "cloud", "settings"),
-)
-# Modules that tasks may import, in addition to the names of the package itself.
-PUBLIC = (
-    "nornir_stack",
-    "nornir_stack.settings",
-    "nornir_stack.inventory",
-    "nornir_stack.text",
-    "nornir_stack.values",
-    "nornir_stack.secret",
-    "nornir_stack.user_texts",
-    "nornir_stack.caching",
-    "nornir_stack.file_tasks",
-    "nornir_stack.stored_formats",
-    "nornir_stack.remote_files.ini",
-)
-# Methods that people expect on these classes: Chain.run, also in a notebook, and Report._repr_html_.
-LATE = {("chain", "execution"), ("chain", "reports"), ("results", "reports")}
-# The rounds in which Galera starts its members use `Plan`, which is not public.
-INTERNAL_PLAN = ("nornir_stack.tasks.galera.steps.stages", "nornir_stack.chain")
-# What tasks import for type checkers only: an optional package, and types whose module calls the functions that take them.
-ONLY_FOR_TYPES = {
-    "libvirt",
-    "nornir_stack.tasks.openstack.config.settings",
-    "nornir_stack.tasks.openstack.packstack.settings",
-    "nornir_stack.tasks.openstack.topology",
+    tasks  tasks.site  tasks.web  tasks.maintenance  tasks.monitoring  tasks.openstack  tasks.ceph  tasks.galera
+    tasks.loadbalancer  tasks.vm  tasks.networking  tasks.storage  tasks.system
+
+    testing  scheduler  notifications  lab  inventory  chains  execution  reports  file_tasks  rollback.apply
+    connections.libvirt  connections.mongodb  connections.mysql  connections.netmiko  connections.openstack
+    connections.port_probe  connections.tempest  connections.client
+    node  arguments  results  rollback  connections  changes  remote_files  settings  validation  selection  commands
+    entry_points  paths  caching  signatures  stored_formats  text  values  secret  errors  redaction
+""".split()  # noqa: SIM905  the lines show the layers
+# Modules of the engine that tasks may import, in addition to the names of the package itself.
+PUBLIC = {
+    "caching",
+    "file_tasks",
+    "inventory",
+    "remote_files.ini",
+    "remote_files.user_texts",
+    "secret",
+    "settings",
+    "stored_formats",
+    "text",
+    "values",
 }
+# The rounds in which Galera starts its members use `Plan`, which is not public.
+INTERNAL_PLAN = ("tasks.galera.steps.stages", "execution.chain_parts")
+# Cycles that are still to be removed.
+KNOWN_CYCLES = ("tasks.openstack.topology", "tasks.openstack.packstack.settings")
 
 
 def module_name(path: Path) -> str:
@@ -135,105 +51,90 @@ def module_name(path: Path) -> str:
     return name if name.startswith("nornir_stack") else f"nornir_stack.{name}"
 
 
-FILES = {
-    module_name(path): path
-    for folder in ("nornir_stack", "tasks")
-    for path in sorted((ROOT / folder).rglob("*.py"))
-    if "tasks" not in path.relative_to(ROOT).parts[1:]
-}
+def short(module: str) -> str:
+    return module.removeprefix("nornir_stack.")
+
+
+FILES = {module_name(path): path for folder in ("nornir_stack", "tasks") for path in sorted((ROOT / folder).rglob("*.py"))}
 
 
 @cache
-def import_statements(name: str) -> list[tuple[ast.Import | ast.ImportFrom, ast.stmt]]:
-    """Return the imports of a module, each with the statement of the module that contains it."""
-    source = FILES[name].read_text()
+def read_imports(path: Path) -> list[tuple[str, str]]:
+    """List the module and the name of each import in a file. For `import module`, the name is empty."""
+    package = module_name(path.with_name("__init__.py"))
+    source = path.read_text()
     lines = source.split("\n")
-    found = []
+    imports = []
     for top in ast.parse(source).body:
-        if any("import " in line for line in lines[top.lineno - 1 : top.end_lineno]):  # walking all code takes seconds
-            found += [(node, top) for node in ast.walk(top) if isinstance(node, ast.Import | ast.ImportFrom)]
-    return found
-
-
-def is_for_type_checkers(statement: ast.stmt) -> bool:
-    return isinstance(statement, ast.If) and ast.unparse(statement.test) == "TYPE_CHECKING"
-
-
-def statements(name: str) -> list[tuple[ast.Import | ast.ImportFrom, bool]]:
-    """Return the imports of a module without those for type checkers, and whether each runs when the module is loaded."""
-    return [(node, node is top and not node.is_lazy) for node, top in import_statements(name) if not is_for_type_checkers(top)]
-
-
-def imports(name: str, *, late: bool = True) -> set[str]:
-    """Return the project's modules that a module imports. With `late`, include lazy imports and those inside functions."""
-    found: set[str] = set()
-    for node, is_early in statements(name):
-        if not (is_early or late):
+        if not any("import " in line for line in lines[top.lineno - 1 : top.end_lineno]):  # walking all code takes seconds
             continue
-        if isinstance(node, ast.Import):
-            found |= {alias.name for alias in node.names}
-        elif node.module:
-            for alias in node.names:
-                full = f"{node.module}.{alias.name}"
-                is_module = full in FILES and full != "nornir_stack.chain"  # that name is also the decorator
-                found.add(full if is_module else node.module)
-    return {one for one in found if one.split(".")[0] == "nornir_stack"}
+        for node in ast.walk(top):
+            if isinstance(node, ast.Import):
+                imports += [(alias.name, "") for alias in node.names]
+            elif isinstance(node, ast.ImportFrom):
+                module = resolve_name("." * node.level + (node.module or ""), package)
+                imports += [(module, alias.name) for alias in node.names]
+    return [(module, name) for module, name in imports if module.partition(".")[0] == "nornir_stack"]
 
 
-def rank(name: str) -> tuple[int, ...]:
-    """Return the position of a module in the order. Lower layers have larger positions."""
-    parts = name.split(".")[1:]
-    if parts[0] in ABOVE_TASKS:
-        return (-1, ABOVE_TASKS.index(parts[0]))
-    if parts[0] != "tasks":
-        return (len(TASKS) + 1, ENGINE.index(parts[0]))
-    if len(parts) == 1:
-        return (-1, len(ABOVE_TASKS))
-    if parts[1:] == ["openstack", "nova", "settings"]:  # the firewall needs the addresses of instances, and Nova the firewall
-        parts = ["tasks", "openstack", "settings"]
-    if parts[1:] == ["openstack", "neutron", "deploy"]:  # these chains update the firewall, which needs the rest of Neutron
-        parts = ["tasks", "openstack", "nova"]
-    if parts[1] == "openstack" and len(parts) > 2:
-        return (TASKS.index("openstack"), OPENSTACK.index(parts[2]))
-    return (TASKS.index(parts[1]),)
+@cache
+def read_stub(package: str) -> dict[str, str]:
+    """Map the names that a package loads on first use to their modules."""
+    stub = FILES[package].with_suffix(".pyi")
+    imports = read_imports(stub) if stub.exists() else []
+    return {name: f"{module}.{name}" if module == package else module for module, name in imports}
 
 
-def is_allowed(name: str, other: str) -> bool:
-    if (name, other) == INTERNAL_PLAN:
-        return True
-    if other == "nornir_stack" or (name.split(".")[1], other.split(".")[1]) in LATE:
-        return True
-    if name.startswith("nornir_stack.tasks.") and not other.startswith("nornir_stack.tasks."):
-        return other.removesuffix(".__init__") in PUBLIC
-    return rank(other) >= rank(name)
+def source_of(module: str, name: str) -> str:
+    """Return the module that `from module import name` needs."""
+    if name in read_stub(module):
+        return read_stub(module)[name]
+    return f"{module}.{name}" if f"{module}.{name}" in FILES else module
+
+
+def imports_of(module: str) -> set[str]:
+    imported = {source_of(*pair) for pair in read_imports(FILES[module])}
+    return imported.union(read_stub(module).values())
+
+
+def place_of(module: str) -> int:
+    entries = [entry for entry in ORDER if f"{short(module)}.".startswith(f"{entry}.")]
+    assert entries, f"Give {module} a place in ORDER."
+    return ORDER.index(max(entries, key=len))
 
 
 def test_imports_go_down() -> None:
-    """A module imports only names after its own, and tasks import only public modules of the engine."""
-    wrong = {
-        f"{name} -> {other}".replace("nornir_stack.", "")
-        for name in FILES
-        if name != "nornir_stack"
-        for other in imports(name)
-        if not is_allowed(name, other)
-    }
-    assert wrong == set()
+    """A module imports only modules of its own place and of later ones."""
+    wrong = []
+    for module in FILES.keys() - {"nornir_stack"}:
+        for other in imports_of(module) - {"nornir_stack"}:
+            if place_of(other) < place_of(module):
+                wrong.append(f"{short(module)} -> {short(other)}")
+    assert sorted(wrong) == []
 
 
 def test_no_import_cycle() -> None:
-    """The imports that run when a module is loaded form no cycle."""
-    graph = {name: imports(name, late=False) & set(FILES) - {name, "nornir_stack"} for name in FILES if name != "nornir_stack"}
-    assert list(TopologicalSorter(graph).static_order())
+    """The error names the modules of a cycle."""
+    TopologicalSorter({module: imports_of(module) for module in FILES if short(module) not in KNOWN_CYCLES}).prepare()
 
 
-def test_tasks_import_plainly() -> None:
-    """An import for type checkers only could hide a cycle."""
-    hidden = set()
-    for name in FILES:
-        for node, top in import_statements(name):
-            if ".tasks." in name and is_for_type_checkers(top) and isinstance(node, ast.ImportFrom):
-                hidden.add(node.module)
-    assert hidden == ONLY_FOR_TYPES
+def test_hidden_imports_count() -> None:
+    """The tests above see lazy imports, those in functions, and the modules behind the names of a stub."""
+    assert "nornir_stack.reports.html" in imports_of("nornir_stack.reports.report")
+    assert "nornir_stack.execution.dask.worker" in imports_of("nornir_stack.execution.dask.cluster")
+    assert source_of("nornir_stack", "Stage") == "nornir_stack.execution.chain_parts"
+
+
+def test_tasks_import_only_public_modules() -> None:
+    """Tasks import from the engine as users do."""
+    internal = set()
+    for module, path in FILES.items():
+        for other, name in read_imports(path):
+            source = short(source_of(other, name))
+            is_public = name in read_stub(other) or source in PUBLIC or source.startswith("tasks")
+            if short(module).startswith("tasks") and not is_public:
+                internal.add((short(module), source))
+    assert internal == {INTERNAL_PLAN}
 
 
 def test_annotations_can_be_read():

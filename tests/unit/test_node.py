@@ -9,19 +9,21 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from nornir.core.task import Task
 
-from nornir_stack.chain import Chain, Stage, bind
-from nornir_stack.changes import Deadline, deadline_of, set_deadline
-from nornir_stack.commands import command, sh
+from nornir_stack.chains.chain import Chain
+from nornir_stack.changes.deadlines import Deadline, deadline_of, set_deadline
+from nornir_stack.commands import CommandError, command, sh
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.connections.shell.session import Session
-from nornir_stack.errors import CommandError, SecretError, UsageError
+from nornir_stack.errors import SecretError, UsageError
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.execution.history import read_events
 from nornir_stack.node import Node
-from nornir_stack.redaction import MASK
-from nornir_stack.results import Result, Status
+from nornir_stack.redaction.masking import MASK
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
 from nornir_stack.rollback.apply import Rollback, apply_with_rollback
 from nornir_stack.secret import Secret
-from nornir_stack.selection import all_hosts
+from nornir_stack.selection.selectors import all_hosts
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -32,7 +34,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.connections.local import LocalTransport
     from nornir_stack.connections.shell.session import Sudo
-    from nornir_stack.results import TaskReport
+    from nornir_stack.results.report_data import TaskReport
 
     Run = Callable[..., TaskReport]
 

@@ -6,10 +6,12 @@ from typing import TYPE_CHECKING
 
 from nornir.core.task import Task
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.node import Node
-from nornir_stack.results import Result, Status
-from nornir_stack.selection import all_hosts
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
+from nornir_stack.selection.selectors import all_hosts
 
 if TYPE_CHECKING:
     from nornir.core import Nornir

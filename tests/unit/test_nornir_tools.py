@@ -15,7 +15,7 @@ from nornir_utils.plugins.tasks.data import load_yaml
 from nornir_utils.plugins.tasks.files import write_file
 
 from nornir_stack import Chain, Check, Node, RefusedError, Report, Result, RunFailedError, Secret, Stage, bind, hosts
-from nornir_stack.redaction import MASK
+from nornir_stack.redaction.masking import MASK
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:

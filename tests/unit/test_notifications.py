@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from aiosmtpd.controller import Controller
 
-from nornir_stack.alerts import deliver
 from nornir_stack.errors import NornirStackError
 from nornir_stack.inventory.common_keys import ScheduleData
-from nornir_stack.notifications import notify, ping, send_mail, send_to_chat
+from nornir_stack.notifications.mail_and_chat import notify, ping, send_mail, send_to_chat
+from nornir_stack.notifications.when_to_send import deliver
 from nornir_stack.secret import Secret
 
 if TYPE_CHECKING:

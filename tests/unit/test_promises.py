@@ -41,10 +41,10 @@ from nornir_stack import (
     role,
     survey,
 )
-from nornir_stack.alerts import report_lines
 from nornir_stack.execution.host_tasks import list_results
 from nornir_stack.execution.locks import lock_host, unlock_host
 from nornir_stack.execution.runner import StackRunner
+from nornir_stack.notifications.problems import report_lines
 from nornir_stack.reports.headline import headline
 from nornir_stack.tasks import galera
 from nornir_stack.tasks.system.services import restart_service, service

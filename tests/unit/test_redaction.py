@@ -2,7 +2,7 @@
 
 import pytest
 
-from nornir_stack.redaction import MASK, redact, redact_data, redact_line, redact_lines
+from nornir_stack.redaction.masking import MASK, redact, redact_data, redact_line, redact_lines
 from nornir_stack.remote_files.diffs import redacted_diff
 from nornir_stack.secret import Secret
 

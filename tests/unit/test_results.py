@@ -10,19 +10,12 @@ from nornir.core.task import Task
 
 import nornir_stack
 from nornir_stack.errors import ApiError, InventoryError, LockedError, TimedOutError, UsageError
-from nornir_stack.results import (
-    Attempt,
-    HostReport,
-    Report,
-    Result,
-    StageReport,
-    Status,
-    Survey,
-    TaskReport,
-    function_name,
-    to_plain_data,
-    worst_status,
-)
+from nornir_stack.reports.report import Report
+from nornir_stack.reports.survey import Survey
+from nornir_stack.results.plain_data import to_plain_data
+from nornir_stack.results.report_data import Attempt, HostReport, StageReport, TaskReport
+from nornir_stack.results.status import Status, worst_status
+from nornir_stack.results.task_result import Result, function_name
 from nornir_stack.secret import Secret
 
 

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import DeviceClient, MongoClient, MySqlClient, Node
-from nornir_stack.commands import Output, command
-from nornir_stack.errors import CommandError, RefusedError, SecretError
+from nornir_stack.commands import CommandError, Output, command
+from nornir_stack.errors import RefusedError, SecretError
 from nornir_stack.inventory import load
-from nornir_stack.redaction import MASK, redact
-from nornir_stack.results import Result
+from nornir_stack.redaction.masking import MASK, redact
+from nornir_stack.results.task_result import Result
 from nornir_stack.secret import Secret, require_no_doubt, reveal
 from tests.unit.fleets import fleet
 

@@ -8,7 +8,7 @@ import pytest
 from nornir_stack import Node, Secret
 from nornir_stack.connections.client import Client
 from nornir_stack.errors import RefusedError, SecretError
-from nornir_stack.redaction import MASK, SecretText, redact
+from nornir_stack.redaction.masking import MASK, SecretText, redact
 from nornir_stack.remote_files.diffs import redacted_diff
 from nornir_stack.remote_files.secret_modes import choose_mode
 from nornir_stack.remote_files.states import FileState

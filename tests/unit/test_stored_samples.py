@@ -14,11 +14,11 @@ from types import SimpleNamespace
 import pytest
 
 from nornir_stack import InventoryError, LaterFormatError, Report, Secret, UsageError, load, state_folder
-from nornir_stack.alerts import open_incidents
 from nornir_stack.connections.tempest import parse_identities
 from nornir_stack.execution.history import read_events
+from nornir_stack.notifications.incident_files import open_incidents
 from nornir_stack.remote_files.shell import file_commands
-from nornir_stack.scheduler.files import owner
+from nornir_stack.scheduler.systemd_and_cron import owner
 from nornir_stack.tasks.maintenance.archives.status import _INSPECT
 from nornir_stack.tasks.maintenance.health.trends import parse_samples
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, read_note

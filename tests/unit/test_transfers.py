@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack.execution.events import Event
+    from nornir_stack.results.events import Event
 
 # The transfer continues only when its progress was measured, so no test depends on the speed of the machine.
 COPY = 'for size in 100 300; do echo $size >"$1/done"; until grep -qsx $size "$1/reported"; do sleep 0.01; done; done'

@@ -15,9 +15,9 @@ import pytest
 from ruamel.yaml import YAML
 
 from nornir_stack import Node, Secret, WriteFile, apply_with_rollback
-from nornir_stack.changes import RunState
-from nornir_stack.redaction import MASK, contains_secret, redact
-from nornir_stack.spellings import find_spellings
+from nornir_stack.changes.run_state import RunState
+from nornir_stack.redaction.masking import MASK, contains_secret, redact
+from nornir_stack.redaction.spellings import find_spellings
 from nornir_stack.tasks import system
 
 VALUE = 'Salz&Pfeffer\'s <7> "Wal\\nuß" $5 100%'

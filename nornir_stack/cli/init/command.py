@@ -14,15 +14,15 @@ from typing import TYPE_CHECKING
 from nornir_stack.cli.init.cloud_files import IMAGE_URL, create_secrets, create_secrets_folder, print_next_steps, render
 from nornir_stack.cli.init.questions import QUESTIONS, ask
 from nornir_stack.cli.output import print_line
-from nornir_stack.cli.schedule import site_of
+from nornir_stack.cli.schedule import schedule_of
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
 from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
 from nornir_stack.inventory.yaml_source import INVENTORY_FORMAT
 from nornir_stack.lab.keys import create_password
-from nornir_stack.scheduler.files import crontab_files
 from nornir_stack.scheduler.jobs import fitting_jobs
+from nornir_stack.scheduler.systemd_and_cron import crontab_files
 from nornir_stack.secret import Secret
 lazy from nornir_stack.importers.addresses import read_addresses
 lazy from nornir_stack.importers.ansible import read_ansible
@@ -118,7 +118,7 @@ def _write_cloud(args: Namespace, folder: Path) -> int:
 
 def _write_folder(folder: Path, inventory: Mapping[str, str]) -> LoadedInventory:
     """Write the files of an inventory, its tools and its schedule. Return the loaded inventory."""
-    site = site_of(folder / "inventory")
+    site = schedule_of(folder / "inventory")
     crontab = f"cron.d/{site.crontab}"  # its jobs depend on the roles, so it gets its content last
     files = {f"inventory/{name}": text for name, text in inventory.items()} | tools() | {crontab: ""}
     files["inventory/groups.yaml"] = INVENTORY_FORMAT.format_text(inventory.get("groups.yaml", ""), as_comment=True)

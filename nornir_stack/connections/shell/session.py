@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from nornir_stack.connections.shell.protocol import PRELUDE, STDIN_END, Reply, nonce, shell_script
 from nornir_stack.errors import AuthenticationError, ConnectError, ConnectReason
-from nornir_stack.redaction import redact
+from nornir_stack.redaction.masking import redact
 from nornir_stack.secret import Secret, reveal
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.connections.shell.protocol import nonce, replace_shell_script
 from nornir_stack.connections.socket_errors import reason_of_errno
 from nornir_stack.errors import ConnectError, ConnectReason
-from nornir_stack.redaction import redacted_end
+from nornir_stack.redaction.masking import redacted_end
 
 if TYPE_CHECKING:
     from nornir_stack.connections.shell.session import Session

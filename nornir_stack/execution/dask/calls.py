@@ -9,14 +9,17 @@ from typing import TYPE_CHECKING, Any
 
 from nornir.core.task import Result
 
-from nornir_stack.changes import ChangeGate, RunState, change_log_of, deadline_of, overlay_of, planned_of
-from nornir_stack.command_log import LOGGER
+from nornir_stack.changes.deadlines import deadline_of
+from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.log import change_log_of
+from nornir_stack.changes.run_state import RunState, overlay_of, planned_of
+from nornir_stack.connections.command_log import LOGGER
 from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.dask.messages import Outcome, Parcel, Poll, Request
-from nornir_stack.redaction import redact, remember_secret
+from nornir_stack.redaction.masking import redact, remember_secret
+from nornir_stack.redaction.spellings import MIN_LENGTH
 from nornir_stack.secret import resolve_reference
-from nornir_stack.spellings import MIN_LENGTH
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -89,7 +92,7 @@ def _answer(task: Task, question: str, value: Any) -> object:
             remember_secret(secret)
         return secret
     if question == "turn" and (turns := _state_of(task).turns):
-        turns.wait(task.host.name, ChangeGate(task))
+        turns.wait(task.host.name, ChangeGate(task).wait)
     if question == "consent" and (consent := _state_of(task).consent):
         consent(task.host.name, replace(value), deadline_of(task))
     return None  # for `confirm`, any answer is enough

@@ -15,13 +15,14 @@ from nornir.core.inventory import Hosts, Inventory
 from nornir.core.processor import Processors
 from nornir.core.task import Task
 
-from nornir_stack.changes import Change, change_log_of, deadline_of
+from nornir_stack.changes.deadlines import deadline_of
+from nornir_stack.changes.log import Change, change_log_of
 from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError, WorkerLostError
 from nornir_stack.execution.dask import tokens
 from nornir_stack.execution.placement import Placement
 from nornir_stack.execution.runner import StackRunner, is_closing
-from nornir_stack.selection import has_shell
+from nornir_stack.selection.selectors import has_shell
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

@@ -8,6 +8,7 @@ import queue
 import threading
 import time
 import weakref
+from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -17,9 +18,13 @@ from nornir.core import Nornir
 from nornir.core.processor import Processors
 from nornir.core.task import Task
 
-from nornir_stack.changes import Deadline, RunState, change_log_of, set_deadline
-from nornir_stack.command_log import LOGGER
+from nornir_stack.changes.deadlines import Deadline, set_deadline
+from nornir_stack.changes.log import change_log_of
+from nornir_stack.changes.run_state import RunState
+from nornir_stack.changes.turns import Turns
+from nornir_stack.changes.watching import FORBIDS_CHANGES
 from nornir_stack.connections import interrupt_command, watch_connections
+from nornir_stack.connections.command_log import LOGGER
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import CancelledError, LockedError, NornirStackError, UsageError
 from nornir_stack.execution import locks
@@ -27,15 +32,13 @@ from nornir_stack.execution.dask.messages import Outcome, Parcel
 from nornir_stack.execution.dask.tokens import BEGAN, claim_token
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.execution.subtasks import DrySubtasks
-from nornir_stack.execution.turns import Turns
 from nornir_stack.node.unfinished_writes import call_task
 from nornir_stack.secret import RESOLVER
-from nornir_stack.watching import FORBIDS_CHANGES
 
 if TYPE_CHECKING:
     from nornir.core.inventory import Host, Inventory
 
-    from nornir_stack.changes import Change, ChangeGate
+    from nornir_stack.changes.log import Change
     from nornir_stack.execution.dask.messages import Poll, Request
 
 _POLL_SECONDS = 0.5  # until a poll without news returns. The next poll can bring a Ctrl-C
@@ -254,8 +257,8 @@ class _Turns(Turns):
     def __init__(self, call: _Call, started: float) -> None:
         self._call, self.started = call, started
 
-    def wait(self, host: str, gate: ChangeGate) -> None:
-        del host, gate
+    def wait(self, host: str, sleep: Callable[[float, str], None]) -> None:
+        del host, sleep
         self._call.ask("turn")
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from nornir_stack.errors import UsageError
 from nornir_stack.file_tasks.local_files import LocalFile, copied_rights, local_file, unreadable
-from nornir_stack.redaction import SecretText, contains_secret
+from nornir_stack.redaction.masking import SecretText, contains_secret
 from nornir_stack.secret import reveal
 
 _TEMPLATE_SUFFIX = ".j2"

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from nornir_stack import Chain, Check, RefusedError, Result, Run, Stage, Survey, bind, hosts, refuse
-from nornir_stack.chain import Plan
+from nornir_stack.execution.chain_parts import Plan
 from nornir_stack.tasks.galera.backups.markers import require_no_unfinished_restore
 from nornir_stack.tasks.galera.member import actions, datadir
 from nornir_stack.tasks.galera.member.declared import DB

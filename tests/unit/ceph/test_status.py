@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Survey
-from nornir_stack.alerts import report_lines
+from nornir_stack.notifications.problems import report_lines
 from nornir_stack.reports.headline import find_failures
 from nornir_stack.tasks import ceph
 from nornir_stack.tasks.ceph.parts.health import interruption_problems

@@ -22,7 +22,7 @@ from tests.unit.cli.test_cli import FORM, program
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
 HERE = "tests.unit.cli.test_ask"
 

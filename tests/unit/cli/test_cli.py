@@ -23,11 +23,11 @@ from nornir_stack.cli.completion import complete_names
 from nornir_stack.cli.list_command import COMMON, GROUPS
 from nornir_stack.cli.main import main, report_error
 from nornir_stack.cli.registry import Entry
-from nornir_stack.errors import Interrupted
 from nornir_stack.inventory import load
 from nornir_stack.lab import Lab
-from nornir_stack.results import Report, Status
-from nornir_stack.selection import parse_selection
+from nornir_stack.reports.report import Interrupted, Report
+from nornir_stack.results.status import Status
+from nornir_stack.selection.selectors import parse_selection
 from tests import ROOT
 from tests.unit.shells import until
 

@@ -13,8 +13,10 @@ from nornir_stack.cli import exec as exec_command
 from nornir_stack.cli.main import main
 from nornir_stack.connections.local import LocalTransport
 from nornir_stack.connections.shell.connection import ShellConnection
-from nornir_stack.redaction import MASK, redact, remember_secret
-from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport
+from nornir_stack.redaction.masking import MASK, redact, remember_secret
+from nornir_stack.reports.report import Report
+from nornir_stack.results.report_data import HostReport, StageReport, TaskReport
+from nornir_stack.results.status import Status
 
 if TYPE_CHECKING:
     from pathlib import Path

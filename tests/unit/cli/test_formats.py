@@ -10,7 +10,9 @@ from ruamel.yaml import YAML
 
 from nornir_stack.cli.formats import format_report
 from nornir_stack.cli.main import main
-from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport
+from nornir_stack.reports.report import Report
+from nornir_stack.results.report_data import HostReport, StageReport, TaskReport
+from nornir_stack.results.status import Status
 from tests.unit.cli.test_cli import FORM
 
 if TYPE_CHECKING:

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING
 import pytest
 from nornir.core.task import Task
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.cli.main import main
 from nornir_stack.errors import UsageError
-from nornir_stack.results import Result
-from nornir_stack.selection import role
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.results.task_result import Result
+from nornir_stack.selection.selectors import role
 from tests.unit.cli.test_cli import FORM
 
 if TYPE_CHECKING:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from nornir_stack import Chain, RefusedError, Result, all_hosts
-from nornir_stack.chain import Plan
 from nornir_stack.cli.main import main
 from nornir_stack.cli.report import resolve_run
+from nornir_stack.execution.chain_parts import Plan
 from nornir_stack.execution.history import job_of, list_runs
 
 if TYPE_CHECKING:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.alerts import Problems
 from nornir_stack.cli import schedule
 from nornir_stack.cli.main import main
 from nornir_stack.cli.parser import build
@@ -16,9 +15,11 @@ from nornir_stack.cli.quiet import Outcome
 from nornir_stack.cli.registry import entries, find
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.common_keys import ScheduleData
-from nornir_stack.results import Report, Status
-from nornir_stack.scheduler.files import Site, crontab_files, plan_files, systemd_files
+from nornir_stack.notifications.problems import Problems
+from nornir_stack.reports.report import Report
+from nornir_stack.results.status import Status
 from nornir_stack.scheduler.jobs import JOBS, Job, Step, fitting_jobs
+from nornir_stack.scheduler.systemd_and_cron import Schedule, crontab_files, plan_files, systemd_files
 from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
 from tests.unit.fleets import fleet
 from tests.unit.script_shell import Shell
@@ -28,8 +29,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 
-SITE = Site(Path("/srv/cloud/inventory"), "ops", "/opt/nornir-stack/bin/nornir-stack")
-ODD = Site(Path("/srv/my 100% $cloud/inventory"), "ops", "/usr/bin/true")
+SITE = Schedule(Path("/srv/cloud/inventory"), "ops", "/opt/nornir-stack/bin/nornir-stack")
+ODD = Schedule(Path("/srv/my 100% $cloud/inventory"), "ops", "/usr/bin/true")
 
 
 @pytest.mark.parametrize(
@@ -133,11 +134,11 @@ def test_chains_of_jobs_exist(step: Step) -> None:
 
 @pytest.mark.parametrize("site", [SITE, ODD], ids=["plain", "odd"])
 @pytest.mark.heavy
-def test_systemd_accepts_the_units(site: Site, tmp_path: Path) -> None:
+def test_systemd_accepts_the_units(site: Schedule, tmp_path: Path) -> None:
     """`systemd-analyze verify` and `calendar` find nothing wrong, also with special characters in the path."""
     folder = tmp_path / "units"
     folder.mkdir()
-    for name, text in systemd_files(Site(site.inventory, "root", "/usr/bin/true"), JOBS).items():
+    for name, text in systemd_files(Schedule(site.inventory, "root", "/usr/bin/true"), JOBS).items():
         (folder / name).write_text(text)
     units = sorted(map(str, folder.iterdir()))
     done = subprocess.run(["systemd-analyze", "verify", "--man=no", *units], capture_output=True, text=True, check=False)
@@ -186,7 +187,7 @@ def test_files_of_others_stay(
 
 def test_two_inventories_with_the_same_name() -> None:
     """The second one does not replace the jobs of the first."""
-    other = Site(Path("/home/me/cloud"), "me", "nornir-stack")
+    other = Schedule(Path("/home/me/cloud"), "me", "nornir-stack")
     assert other.name == SITE.name
     with pytest.raises(UsageError, match="belongs to /srv/cloud/inventory"):
         plan_files(other, systemd_files(other, JOBS), systemd_files(SITE, JOBS))

@@ -22,7 +22,7 @@ sys.exit(main())
 """
 CLIENTS = ["asyncssh", "netmiko", "openstack"]
 FOR_RUNS = ["cryptography", "jinja2", "pymysql", "rich"]
-ENGINE = ["nornir", "pydantic", "ruamel", "nornir_stack.chain", "nornir_stack.inventory"]
+ENGINE = ["nornir", "pydantic", "ruamel", "nornir_stack.chains", "nornir_stack.inventory"]
 # The example inventory has no host that needs them.
 OTHER_ROLES = ["nornir_stack.tasks.vm", "nornir_stack.tasks.monitoring", "nornir_stack.tasks.openstack.nova"]
 

@@ -9,7 +9,9 @@ from nornir.core.task import Task
 
 from nornir_stack.cli.main import main
 from nornir_stack.node import Node
-from nornir_stack.results import Report, Result, Status
+from nornir_stack.reports.report import Report
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
 
 if TYPE_CHECKING:
     from pathlib import Path

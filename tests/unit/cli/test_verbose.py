@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING
 from nornir.core.task import Task
 
 from nornir_stack.cli.main import main
-from nornir_stack.command_log import LOGGER, answer_lines
 from nornir_stack.commands import sh
+from nornir_stack.connections.command_log import LOGGER, answer_lines
 from nornir_stack.node import Node
-from nornir_stack.redaction import MASK, remember_secret
+from nornir_stack.redaction.masking import MASK, remember_secret
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     import pytest
 
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
 HERE = "tests.unit.cli.test_verbose"
 

@@ -15,13 +15,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.openstack import OpenStackClient, OpenStackConnection
 from nornir_stack.errors import ApiError, ConnectError, RefusedError, SecretError, TimedOutError, UsageError
+from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.node import Node
-from nornir_stack.results import Result, Status
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
 from nornir_stack.secret import Secret
-from nornir_stack.selection import all_hosts
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.system.authority import derive_authority, sign_certificate
 from tests.unit.fleets import fleet
 

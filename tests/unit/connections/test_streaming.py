@@ -9,8 +9,8 @@ from nornir_stack import Node, Secret, sh
 from nornir_stack.commands import Command, Output
 from nornir_stack.connections.shell.protocol import Reply
 from nornir_stack.errors import CancelledError, TimedOutError, UsageError
-from nornir_stack.output_lines import OutputLines
-from nornir_stack.redaction import MASK
+from nornir_stack.node.output_lines import OutputLines
+from nornir_stack.redaction.masking import MASK
 from tests.unit.shells import KINDS, shell_by
 
 

@@ -9,12 +9,15 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from nornir.core.task import Task
 
-from nornir_stack.chain import Chain, Check, Plan, Stage, interrupts_host
-from nornir_stack.changes import ChangeGate
-from nornir_stack.errors import Interrupted, RefusedError, UsageError
+from nornir_stack.chains.chain import Chain
+from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.errors import RefusedError, UsageError
+from nornir_stack.execution.chain_parts import Check, Plan, Stage, interrupts_host
 from nornir_stack.node import Node
-from nornir_stack.results import Result, Status
-from nornir_stack.selection import hosts
+from nornir_stack.reports.report import Interrupted
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
+from nornir_stack.selection.selectors import hosts
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:

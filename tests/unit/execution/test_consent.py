@@ -6,10 +6,10 @@ import time
 import pytest
 
 from nornir_stack import Chain, Node, Stage, bind, role
-from nornir_stack.alerts import report_lines
 from nornir_stack.cli.formats import format_report
 from nornir_stack.execution.consent import Answer, Consent
 from nornir_stack.execution.executor import execute
+from nornir_stack.notifications.problems import report_lines
 from nornir_stack.reports.headline import headline
 from nornir_stack.reports.html import render_fragment
 from nornir_stack.reports.terminal import report_text

@@ -27,8 +27,8 @@ from nornir_stack.execution.dask import tokens
 from nornir_stack.execution.dask.messages import Parcel
 from nornir_stack.inventory import load
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.redaction import MASK, contains_secret, redact
-from nornir_stack.selection import all_hosts
+from nornir_stack.redaction.masking import MASK, contains_secret, redact
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.settings import Route
 from nornir_stack.tasks import system
 from nornir_stack.testing.ssh_server import USER, serving
@@ -41,8 +41,8 @@ if TYPE_CHECKING:
 
     from nornir.core import Nornir
 
-    from nornir_stack.execution.events import Event
-    from nornir_stack.results import TaskReport
+    from nornir_stack.results.events import Event
+    from nornir_stack.results.report_data import TaskReport
 
 pytestmark = pytest.mark.heavy
 FAR = hosts("far1")
@@ -289,7 +289,7 @@ def test_this_machine_gives_the_turns(nr: Nornir) -> None:
     for name in ("far1", "far2"):
         nr.inventory.hosts[name].groups.append(members)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("nornir_stack.execution.chain_run.guard_checks", lambda *_, **__: [])
+        patch.setattr("nornir_stack.execution.checks.guard_checks", lambda *_, **__: [])
         report = Chain("c", Stage("s", [restart], hosts("far1", "far2"))).run(nr)
     assert "far1 failed in its turn" in report.stage("s").host("far2").error
 

@@ -2,7 +2,7 @@
 
 import threading
 
-from nornir_stack.execution.events import Emitter, Event
+from nornir_stack.results.events import Emitter, Event
 
 
 def test_each_listener_gets_the_event() -> None:

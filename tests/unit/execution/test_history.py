@@ -9,12 +9,15 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from nornir.core.task import Task
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.execution import history as journal
-from nornir_stack.execution.events import Event
+from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.execution.history import MAX_RUNS, list_runs, new_run, read_events, read_report
-from nornir_stack.results import Report, Result, Status
-from nornir_stack.selection import hosts
+from nornir_stack.reports.report import Report
+from nornir_stack.results.events import Event
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
+from nornir_stack.selection.selectors import hosts
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:

@@ -4,12 +4,15 @@ import threading
 
 from nornir.core.task import Task
 
-from nornir_stack.chain import BoundTask
-from nornir_stack.changes import Change, ChangeLog, RunState
+from nornir_stack.changes.log import Change, ChangeLog
+from nornir_stack.changes.run_state import RunState
 from nornir_stack.errors import TimedOutError
-from nornir_stack.execution.events import Emitter
+from nornir_stack.execution.chain_parts import BoundTask
 from nornir_stack.execution.host_tasks import HostProgress, HostTasks
-from nornir_stack.results import HostReport, Result, Status, TaskReport
+from nornir_stack.results.events import Emitter
+from nornir_stack.results.report_data import HostReport, TaskReport
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
 from tests.unit.fleets import fleet
 
 

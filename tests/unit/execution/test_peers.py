@@ -10,9 +10,9 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import Chain, Check, Node, Stage, all_hosts, bind
+from nornir_stack.changes.turns import Turns
 from nornir_stack.errors import CancelledError
 from nornir_stack.execution.guards import guard_checks
-from nornir_stack.execution.turns import Turns
 from nornir_stack.tasks.system.services import restart_service, service
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply
@@ -21,7 +21,7 @@ from tests.unit.system.models import RUNNING, Systemd
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from nornir_stack.chain import BoundTask
+    from nornir_stack.execution.chain_parts import BoundTask
     from tests.unit.scripted import Script, Site
 
 ROLES = ["db", "loadbalancer", "controller", "compute", "network", "storage", "router", "hypervisor"]
@@ -122,6 +122,6 @@ def test_an_interruption_ends_the_wait_for_a_turn() -> None:
     rescue = Timer(10, turns.admit, [["db1"]])  # ends a wait that ignores the interruption
     rescue.start()
     with pytest.raises(CancelledError):
-        turns.wait("db1", Mock(wait=Mock(side_effect=CancelledError("interrupted"))))
+        turns.wait("db1", Mock(side_effect=CancelledError("interrupted")))
     rescue.cancel()
     assert turns.waiting == set()

@@ -10,13 +10,15 @@ from nornir.core.exceptions import NornirSubTaskError
 from nornir.core.task import Result as NornirResult
 
 from nornir_stack import Chain, Check, Node, Stage, Survey, all_hosts, bind, chain, hosts, interrupts_host
-from nornir_stack.chain import Plan, batches
-from nornir_stack.changes import Deadline, deadline_of
-from nornir_stack.errors import CancelledError, Interrupted, RefusedError, TimedOutError, UsageError
+from nornir_stack.changes.deadlines import Deadline, deadline_of
+from nornir_stack.errors import CancelledError, RefusedError, TimedOutError, UsageError
+from nornir_stack.execution.chain_parts import Plan, batches
 from nornir_stack.execution.executor import execute
 from nornir_stack.execution.host_tasks import downgrade_dry_run_failures
 from nornir_stack.execution.runner import StackRunner
-from nornir_stack.results import HostReport, Status, TaskReport
+from nornir_stack.reports.report import Interrupted
+from nornir_stack.results.report_data import HostReport, TaskReport
+from nornir_stack.results.status import Status
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply
 
@@ -332,7 +334,7 @@ def test_an_abandoned_thread_gets_no_new_time_with_its_next_task():
 
 @pytest.mark.parametrize(("of_stage", "of_task", "left"), [(None, 1e6, 1e6), (2e6, 1e6, 1e6), (1e6, 2e6, 1e6)])
 def test_the_earlier_of_two_time_limits_counts(monkeypatch, of_stage, of_task, left):
-    monkeypatch.setattr("nornir_stack.changes.time", SimpleNamespace(monotonic=lambda: 0.0))
+    monkeypatch.setattr("nornir_stack.changes.gate.time", SimpleNamespace(monotonic=lambda: 0.0))
     assert Deadline(deadline=of_stage).with_timeout(of_task, None).remaining(None) == left
 
 

@@ -10,14 +10,18 @@ import pytest
 from nornir.core.inventory import ConnectionOptions
 from nornir.core.task import Task
 
-from nornir_stack.chain import Chain, Stage, bind
-from nornir_stack.changes import SLOT, ChangeGate, Deadline, deadline_of
+from nornir_stack.chains.chain import Chain
+from nornir_stack.changes.deadlines import Deadline, deadline_of
+from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.run_state import SLOT
 from nornir_stack.connections.plugins import register_connections
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.execution.host_runner import survey
 from nornir_stack.execution.slots import Slots
-from nornir_stack.execution.threads import survey
 from nornir_stack.node import Node
-from nornir_stack.results import Result, Status
-from nornir_stack.selection import all_hosts
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.testing.ssh_server import USER, serving
 from tests.unit.fleets import fleet
 from tests.unit.shells import until

@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.changes import Deadline, RunState
+from nornir_stack.changes.deadlines import Deadline
+from nornir_stack.changes.run_state import RunState
 from nornir_stack.errors import TimedOutError
-from nornir_stack.execution.threads import HostRunner
+from nornir_stack.execution.host_runner import HostRunner
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ def nothing(task: Task) -> None:
 
 def test_an_error_before_the_task_fails_one_host(monkeypatch: pytest.MonkeyPatch) -> None:
     """The thread survives the error and runs the task on the next hosts."""
-    monkeypatch.setattr("nornir_stack.execution.threads.MAX_WORKERS", 1)
+    monkeypatch.setattr("nornir_stack.execution.host_runner.MAX_WORKERS", 1)
     faults = iter([False, True, False])
 
     def door() -> Deadline:
@@ -62,7 +63,7 @@ class Slow(queue.SimpleQueue[Any]):
 
 def test_a_thread_continues_after_its_result_was_read(monkeypatch: pytest.MonkeyPatch) -> None:
     """Only a thread that timed out ends, because another thread replaces it."""
-    monkeypatch.setattr("nornir_stack.execution.threads.MAX_WORKERS", 1)
+    monkeypatch.setattr("nornir_stack.execution.host_runner.MAX_WORKERS", 1)
     monkeypatch.setattr("nornir_stack.execution.threads.queue.SimpleQueue", Slow)
     assert not run(nothing).failed
 

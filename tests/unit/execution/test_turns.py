@@ -10,12 +10,14 @@ from typing import TYPE_CHECKING
 import pytest
 from nornir.core.task import Task
 
-from nornir_stack.chain import Chain, Check, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import RefusedError
+from nornir_stack.execution.chain_parts import Check, Stage
 from nornir_stack.node import Node
-from nornir_stack.results import Result, Status
-from nornir_stack.selection import all_hosts
+from nornir_stack.results.status import Status
+from nornir_stack.results.task_result import Result
+from nornir_stack.selection.selectors import all_hosts
 from tests import ROOT
 from tests.unit.fleets import fleet
 
@@ -98,7 +100,7 @@ def test_hosts_of_one_role_restart_one_after_the_other(nr: Nornir) -> None:
 
 def test_more_hosts_than_threads(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
     """Waiting hosts use all threads. They have their turn before the other hosts begin."""
-    monkeypatch.setattr("nornir_stack.execution.threads.MAX_WORKERS", 2)
+    monkeypatch.setattr("nornir_stack.execution.host_runner.MAX_WORKERS", 2)
     lines: list[str] = []
     assert Chain("c", Stage("s", [restart(lines)], all_hosts)).run(nr).ok
     assert len(lines) == 12
@@ -150,7 +152,7 @@ def test_a_service_that_just_started_does_not_wait(
 ) -> None:
     """On a new host, the package starts the service. It has no clients, so a first deployment stays parallel."""
     turns: list[str] = []
-    monkeypatch.setattr("nornir_stack.execution.turns.Turns.wait", lambda _, host, __: turns.append(host))
+    monkeypatch.setattr("nornir_stack.changes.turns.Turns.wait", lambda _, host, __: turns.append(host))
 
     def body(task: Task) -> Result[None]:
         node = Node(task)

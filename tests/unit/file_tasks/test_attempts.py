@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from nornir_stack import Node, Secret
-from nornir_stack.changes import Deadline, set_deadline
+from nornir_stack.changes.deadlines import Deadline, set_deadline
 from tests.unit.file_tasks.conftest import mode_of
 from tests.unit.scripted import reasons
 

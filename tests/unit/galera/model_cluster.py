@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Chain, Command, Result
-    from nornir_stack.execution.events import Event
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.events import Event
     from tests.unit.scripted import Script, ScriptedHost, Site
 
 # In the package, these names are the commands.

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.add_member import add_member, has_old_data, replace_member
 from nornir_stack.tasks.galera.member.disk_space import DiskSpace, join_blockers, sst_space_problems
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy

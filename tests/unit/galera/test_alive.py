@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.execution.threads import survey
-from nornir_stack.results import Result, Survey
+from nornir_stack.execution.host_runner import survey
+from nornir_stack.reports.survey import Survey
+from nornir_stack.results.task_result import Result
 from nornir_stack.tasks.galera.deploy import require_possible_start
 from nornir_stack.tasks.galera.member.probe import SCRIPT, build_member, parse_probe
 from nornir_stack.tasks.galera.planning.alive import alive_problems, later_writes_problems, listed_servers, served_problems

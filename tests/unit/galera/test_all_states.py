@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.health import deployment_problems
 from nornir_stack.tasks.galera.planning.plan import (

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
-from nornir_stack.results import Survey
-from nornir_stack.selection import all_hosts
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.reports.survey import Survey
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.galera import arbitrator
 from nornir_stack.tasks.galera.arbitrator import deploy_garbd, expected_votes, missing_arbitrators
 from nornir_stack.tasks.galera.member.vendors import Arbitrator

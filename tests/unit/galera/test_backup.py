@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.results import Survey
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.backup import (
     backup,
     backup_chain,

@@ -11,13 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
-from nornir_stack.tasks.galera.backups.binlog_stream import (
-    BinlogStream,
-    StreamInputs,
-    receiver_target,
-    stream_stages,
-)
+from nornir_stack.reports.survey import Survey
+from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, StreamInputs, receiver_target, stream_stages
 from nornir_stack.tasks.galera.backups.binlogs import list_sources
 from nornir_stack.tasks.galera.backups.catalog import parse_store
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest, decide_restore

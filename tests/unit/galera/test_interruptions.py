@@ -23,7 +23,7 @@ from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from tests.unit.galera.shorthand import cluster, short, told
 
 if TYPE_CHECKING:
-    from nornir_stack.results import Survey
+    from nornir_stack.reports.survey import Survey
     from nornir_stack.tasks.galera.planning.member import Member
 
 TRUTH = {"db1": 5, "db2": 7, "db3": 6}

@@ -14,7 +14,7 @@ from tests import CASES_DIR
 from tests.unit.galera.shorthand import cluster, sentences, told
 
 if TYPE_CHECKING:
-    from nornir_stack.results import Survey
+    from nornir_stack.reports.survey import Survey
     from nornir_stack.tasks.galera.planning.member import Member
 
 CASES: list[dict[str, Any]] = YAML(typ="safe").load(CASES_DIR / "galera/edge_cases.yaml")

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import BoundTask, Chain, Check, Plan, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
+from nornir_stack.execution.chain_parts import BoundTask, Check, Plan, Stage
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.member.disk_space import DiskSpace, archive_blockers
 from nornir_stack.tasks.galera.planning.health import primary_exists_problems, promotion_problems
 from nornir_stack.tasks.galera.planning.member import BootstrapLeftover

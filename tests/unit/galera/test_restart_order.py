@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.planning.restart_order import (
     RestartStep,
     current_writers,

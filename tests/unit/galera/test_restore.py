@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.errors import ConnectReason, RefusedError, UsageError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.backups.binlogs import NO_END, LiveLog, LiveLogs, next_binlog
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore
 from nornir_stack.tasks.galera.backups.fetch import SEND_FILES, fetch_stages
@@ -28,12 +28,7 @@ from nornir_stack.tasks.galera.backups.restore_plan import (
 from nornir_stack.tasks.galera.backups.target import Target, future_problems, parse_target, parse_time
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.restore_database import find_complete_copy, restore_database
-from nornir_stack.tasks.galera.restore_drill import (
-    RestoredTables,
-    count_tables,
-    record_warnings,
-    table_problems,
-)
+from nornir_stack.tasks.galera.restore_drill import RestoredTables, count_tables, record_warnings, table_problems
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.text import format_utc
 from tests.unit.fleets import fleet

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import UsageError
-from nornir_stack.errors import Interrupted
+from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.galera import restore_drill
 from nornir_stack.tasks.galera.backups.markers import RestoreMarker
 from nornir_stack.tasks.galera.restore_database import restore_database
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from nornir_stack import Chain
-    from nornir_stack.execution.events import Event
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
+    from nornir_stack.results.events import Event
     from tests.unit.scripted import Script
 
 COPY = partial(restore_database, database="shop", target="rescue")

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Stage
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.deploy import restart_advice
 from nornir_stack.tasks.galera.planning.restart_order import (
     RestartStep,

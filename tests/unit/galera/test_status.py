@@ -15,10 +15,10 @@ import pytest
 
 from nornir_stack import Node
 from nornir_stack.errors import AuthenticationError, ConnectError, ConnectReason, RefusedError
-from nornir_stack.execution.threads import survey
+from nornir_stack.execution.host_runner import survey
 from nornir_stack.reports.headline import headline
 from nornir_stack.reports.summary import summary_lines
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.backup import backup
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.clients import ClientView

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.member.disk_space import DiskSpace, join_blockers
 from nornir_stack.tasks.galera.planning.compatibility import (
     UpgradePreflight,

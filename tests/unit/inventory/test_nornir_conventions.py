@@ -15,9 +15,9 @@ from nornir.plugins.runners import SerialRunner
 import nornir_stack
 from nornir_stack import Chain, InventoryError, Node, Result, RunFailedError, Secret, Stage, all_hosts, settings_of
 from nornir_stack.cli.main import main
-from nornir_stack.cli.schedule import site_of
+from nornir_stack.cli.schedule import schedule_of
 from nornir_stack.inventory import load
-from nornir_stack.redaction import MASK, redact
+from nornir_stack.redaction.masking import MASK, redact
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.testing.ssh_server import PASSWORD, USER, serving
 from tests import CASES_DIR
@@ -250,7 +250,7 @@ def test_commands_around_a_config(project: Path, capsys: pytest.CaptureFixture[s
     assert main(["inventory", "schema", "-i", "config.yaml"]) == 2
     assert "'config.yaml' is not a folder" in capsys.readouterr().err
     assert main(["schedule", "show", "-i", "config.yaml"]) == 0
-    assert site_of(project / "config.yaml").name == "project"
+    assert schedule_of(project / "config.yaml").name == "project"
 
 
 # InitNornir

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.changes import ChangeGate
+from nornir_stack.changes.gate import ChangeGate
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 
 if TYPE_CHECKING:

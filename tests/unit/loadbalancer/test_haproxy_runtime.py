@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack.errors import NornirStackError, UsageError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.secret import Secret
 from nornir_stack.tasks.galera import listener_probe
 from nornir_stack.tasks.galera.listener_probe import (

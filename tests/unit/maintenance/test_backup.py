@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from nornir.core.inventory import Defaults, Groups, Host, Hosts, Inventory
 
 from nornir_stack import validation as schema
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.maintenance.archives.run import STORE
 from nornir_stack.tasks.maintenance.archives.status import (
     CONTENT,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Node
-from nornir_stack.errors import Interrupted
+from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.maintenance.archives.run import _PACK, STATE, STORE
 from nornir_stack.tasks.maintenance.backup import backup
 from nornir_stack.tasks.system.firewall import firewall

@@ -10,7 +10,10 @@ import pytest
 
 from nornir_stack import Node
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.results import Report, StageReport, Status, Survey
+from nornir_stack.reports.report import Report
+from nornir_stack.reports.survey import Survey
+from nornir_stack.results.report_data import StageReport
+from nornir_stack.results.status import Status
 from nornir_stack.tasks.maintenance.check_health import HostHealth, check_health, host_health, summarize
 from nornir_stack.tasks.maintenance.health.check import HealthCheck, Readings
 from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS, BackupFiles

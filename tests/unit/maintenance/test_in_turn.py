@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Chain, Check, Node, RefusedError, UsageError, hosts
-from nornir_stack.errors import Interrupted
+from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.rolling import return_to_service

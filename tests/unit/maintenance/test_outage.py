@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Cluster, Node, OpenStackClient, Status, hosts
-from nornir_stack.errors import ConnectError, Interrupted
+from nornir_stack.errors import ConnectError
+from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.maintenance.outage import note

@@ -5,9 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import ConnectError, RefusedError
-from nornir_stack.results import Survey
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
 from nornir_stack.tasks.maintenance import upgrade_host

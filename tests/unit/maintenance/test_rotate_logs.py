@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nornir_stack.errors import UsageError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.settings import PathPattern, Size
 from nornir_stack.tasks.maintenance.disk_usage import DiskUsage, full_disk_problems, parse_disk_usage
 from nornir_stack.tasks.maintenance.health.trends import Growth

@@ -12,7 +12,7 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Chain, MemberState, Node, Result, Secret, Stage, hosts
-from nornir_stack.execution import chain_run
+from nornir_stack.execution import checks as engine_checks
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.openstack import certificates, renew_certificates
 from nornir_stack.tasks.openstack.deployment import https
@@ -62,7 +62,7 @@ def answer_certificates(host: ScriptedHost, *running: str) -> None:
 
 @pytest.fixture
 def site(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
-    monkeypatch.setattr(chain_run, "guard_checks", lambda *_, **__: ())  # the domains test their guards
+    monkeypatch.setattr(engine_checks, "guard_checks", lambda *_, **__: ())  # the domains test their guards
     site = scripted(nr)
     for name, running in RUNNING.items():
         answer_certificates(site[name], *running)

@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from openstack.exceptions import DuplicateResource
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError
-from nornir_stack.selection import role
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.cloud import find_image, find_provider_network, project_id
 from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import compute_sha256, image
 from nornir_stack.tasks.openstack.nova.instance_api import find_network, list_volumes, read_instance
@@ -21,7 +22,7 @@ from tests.unit.fleets import fleet
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 WEB = Instance(project="test", image="debian", flavor="small", volumes={"data": 1})
 

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.connections.plugins import register_connections
-from nornir_stack.selection import role
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.neutron import projects
 from nornir_stack.tasks.openstack.nova.deregister import deregister_node
 from nornir_stack.tasks.openstack.nova.migrate import clear_forced_down, enable_node, evacuate_instances
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 
     from nornir.core import Nornir
 
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
     from tests.unit.openstack.pretend_cloud import State
 
 # openstacksdk warns about deprecated calls in its own code

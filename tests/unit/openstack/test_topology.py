@@ -8,7 +8,7 @@ import pytest
 from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
 
 from nornir_stack.errors import UsageError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.secret import Secret
 from nornir_stack.settings import settings_of
 from nornir_stack.tasks.openstack.databases import alembic_heads

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Node, Secret
-from nornir_stack.redaction import remember_secret
+from nornir_stack.redaction.masking import remember_secret
 from nornir_stack.remote_files.shell import file_commands
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons

@@ -3,7 +3,9 @@
 import time
 from dataclasses import replace
 
-from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport, worst_status
+from nornir_stack.reports.report import Report
+from nornir_stack.results.report_data import HostReport, StageReport, TaskReport
+from nornir_stack.results.status import Status, worst_status
 
 _START = time.mktime((2026, 1, 1, 3, 0, 0, 0, 0, -1))  # local time, as in the pages
 _DAY = 86_400.0

@@ -11,9 +11,9 @@ from typing import Any
 from rich.console import Console
 from rich.text import Text
 
+from nornir_stack.reports.history_pages import build_pages
 from nornir_stack.reports.html import render_page
-from nornir_stack.reports.site import build_pages
-from nornir_stack.reports.terminal import print_report
+from nornir_stack.reports.report import print_report
 from tests import ROOT
 from tests.unit.reports.browser import DARK, DESKTOP, PHONE, open_browser
 from tests.unit.reports.jupyterlab import open_jupyterlab

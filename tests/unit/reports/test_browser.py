@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from playwright.sync_api import expect
 
+from nornir_stack.reports.history_pages import build_pages
 from nornir_stack.reports.html import render_page
-from nornir_stack.reports.site import build_pages
 from tests.unit.reports.browser import DARK, DESKTOP, PHONE, open_browser
 from tests.unit.reports.sample_runs import history, rolling_restart
 

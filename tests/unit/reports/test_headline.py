@@ -5,7 +5,9 @@ from dataclasses import replace
 import pytest
 
 from nornir_stack.reports.headline import advice, headline, short_summary
-from nornir_stack.results import HostReport, Report, StageReport, Status, TaskReport
+from nornir_stack.reports.report import Report
+from nornir_stack.results.report_data import HostReport, StageReport, TaskReport
+from nornir_stack.results.status import Status
 from tests.unit.reports.sample_runs import NO_SPACE, nightly_check, rolling_restart
 
 OK, FAILED, LOST, NOT_REACHED = Status.OK, Status.FAILED, Status.UNREACHABLE, Status.NOT_REACHED

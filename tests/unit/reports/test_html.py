@@ -9,8 +9,11 @@ from IPython.core.formatters import DisplayFormatter
 
 import nornir_stack
 from nornir_stack.reports.html import render_fragment, render_page, render_survey
+from nornir_stack.reports.report import Report
+from nornir_stack.reports.survey import Survey
 from nornir_stack.reports.timeline import batch_starts, build_timeline
-from nornir_stack.results import HostReport, Report, StageReport, Status, Survey, TaskReport
+from nornir_stack.results.report_data import HostReport, StageReport, TaskReport
+from nornir_stack.results.status import Status
 from nornir_stack.secret import Secret
 from tests import ROOT
 from tests.unit.made_up import DIFF

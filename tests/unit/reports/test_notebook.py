@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from jupyter_client.manager import start_new_kernel
 
-from nornir_stack.errors import Interrupted, LockedError
-from nornir_stack.execution.events import Event
+from nornir_stack.errors import LockedError
 from nornir_stack.reports.html import render_fragment
 from nornir_stack.reports.notebook import run_in_notebook
 from nornir_stack.reports.partial import PartialReport
 from nornir_stack.reports.progress import show_progress
-from nornir_stack.results import Report, Status
+from nornir_stack.reports.report import Interrupted, Report
+from nornir_stack.results.events import Event
+from nornir_stack.results.status import Status
 from tests import ROOT
 from tests.unit import made_up
 from tests.unit.fleets import fleet
@@ -24,7 +25,7 @@ from tests.unit.shells import until
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from nornir_stack.execution.events import Listener
+    from nornir_stack.results.events import Listener
 
 RUN = Event("run", data={"chain": "made.form", "run": "r1", "dry_run": False, "hosts": ("db1", "db2")})
 

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING
 import pytest
 from rich.console import Console
 
-from nornir_stack.execution.events import Event
 from nornir_stack.reports.partial import PartialReport
 from nornir_stack.reports.progress import LiveProgress, PlainProgress, show_progress
-from nornir_stack.results import Status
+from nornir_stack.results.events import Event
+from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration
 from tests.unit import made_up
 from tests.unit.fleets import fleet

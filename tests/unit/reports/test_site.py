@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 from nornir_stack.cli.main import main
 from nornir_stack.execution.history import new_run
-from nornir_stack.reports.site import build_pages
+from nornir_stack.reports.history_pages import build_pages
 from tests.unit.reports.sample_runs import history, nightly_check, rolling_restart
 from tests.unit.reports.test_html import text_of
 

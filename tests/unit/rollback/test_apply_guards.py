@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Command, Result
-    from nornir_stack.chain import BoundTask
+    from nornir_stack.execution.chain_parts import BoundTask
     from tests.unit.scripted import Script, Site
 
 LINK_DOWN = command("ip", "link", "set", "eth0", "down")

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 import pytest
 from hypothesis import assume, given
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
-from nornir_stack.selection import hosts
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.storage.nfs import nfs_exports, render_exports
 from nornir_stack.tasks.storage.settings import Client, Export, Options, Storage
 from nornir_stack.validation import validate

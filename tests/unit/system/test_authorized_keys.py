@@ -9,9 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import UsageError
-from nornir_stack.selection import all_hosts
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.settings import Line
 from nornir_stack.tasks.system.authorized_keys import _PROBE, active_keys, authorized_keys, key_files, merge_keys
 from nornir_stack.tasks.system.settings import find_public_key

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError
-from nornir_stack.selection import all_hosts
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.system.data_disk import data_disk
 from nornir_stack.tasks.system.disks import fstab, state
 from nornir_stack.tasks.system.disks.plan import DesiredDisk, DiskStep, fstab_entry, plan_disk

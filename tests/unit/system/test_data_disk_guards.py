@@ -16,7 +16,7 @@ from tests.unit.system.models import list_changes, run_with_stubs
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from nornir_stack.chain import BoundTask
+    from nornir_stack.execution.chain_parts import BoundTask
     from tests.unit.scripted import Script, Site
 
 ROOT_LINE = "UUID=9 / ext4 defaults 0 1\n"

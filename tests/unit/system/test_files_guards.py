@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result
-    from nornir_stack.chain import BoundTask
+    from nornir_stack.execution.chain_parts import BoundTask
     from tests.unit.scripted import Script, Site
 
 OLD_KEY, NEW_KEY = generate_host_key()[1], generate_host_key()[1]

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.system.firewall import PortStatus, check_other_chains, closed_port_problems, get_port_status
 from nornir_stack.tasks.system.firewall_backends import firewalld, ufw
 from nornir_stack.tasks.system.firewall_backends.rules import rule_set

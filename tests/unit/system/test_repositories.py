@@ -7,9 +7,10 @@ import pytest
 from hypothesis import given
 from pydantic import TypeAdapter
 
-from nornir_stack.chain import BoundTask, Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
-from nornir_stack.selection import hosts
+from nornir_stack.execution.chain_parts import BoundTask, Stage, bind
+from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.system import repositories
 from nornir_stack.tasks.system.distributions import DEBIAN
 from nornir_stack.tasks.system.repositories import (

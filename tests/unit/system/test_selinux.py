@@ -6,12 +6,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.connections.shell import protocol as framing
 from nornir_stack.connections.shell import session
-from nornir_stack.results import Report, Status
-from nornir_stack.selection import all_hosts
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.reports.report import Report
+from nornir_stack.results.status import Status
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.system.selinux import file_context, parse_file_context, selinux_mode
 from tests.unit.fleets import fleet
 

@@ -8,9 +8,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.selection import all_hosts, hosts
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import all_hosts, hosts
 from nornir_stack.tasks.system import services
 from nornir_stack.tasks.system.services import UnitState, parse_unit_state, restart_service, service, systemctl_verbs
 

@@ -13,7 +13,7 @@ from tests.unit.scripted import Reply
 from tests.unit.system.models import MISSING, RUNNING, Systemd
 
 if TYPE_CHECKING:
-    from nornir_stack.chain import BoundTask
+    from nornir_stack.execution.chain_parts import BoundTask
     from tests.unit.scripted import Script
 
 START, STOP = bind(service, unit="app", state="started"), bind(service, unit="app", state="stopped")

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING
 import pytest
 from hypothesis import given
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.selection import all_hosts
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.settings import Line
 from nornir_stack.tasks.system.sysctl import (
     _WRITE,

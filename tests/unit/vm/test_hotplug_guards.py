@@ -15,8 +15,8 @@ from tests.unit.scripted import reasons
 from tests.unit.vm.hypervisors import DATA_DISK, HV1, MIB, ROOT_DISK, declare, disk, token_in
 
 if TYPE_CHECKING:
-    from nornir_stack.chain import BoundTask
     from nornir_stack.commands import Command
+    from nornir_stack.execution.chain_parts import BoundTask
     from tests.unit.scripted import Site
     from tests.unit.vm.hypervisors import Hypervisor
 

@@ -12,9 +12,10 @@ from nornir.core.configuration import Config, LoggingConfig
 from nornir.core.inventory import ConnectionOptions, Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
 from nornir.plugins.runners import SerialRunner
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
-from nornir_stack.selection import hosts
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.vm import lifecycle
 from nornir_stack.tasks.vm.create import create
 from nornir_stack.tasks.vm.guest.naming import mac_of
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
 
     from libvirt import virConnect
 
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 _NIC = f"<interface type='network'><mac address='{mac_of('vm1', 'control')}'/><source network='control'/></interface>"
 _VM = f"""<domain type='test'><name>vm1</name><memory>65536</memory><vcpu>1</vcpu><os><type>hvm</type></os><devices>

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
-from nornir_stack.redaction import redact
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.redaction.masking import redact
 from nornir_stack.secret import Secret
-from nornir_stack.selection import all_hosts
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.system.distributions import DEBIAN, REDHAT
 from nornir_stack.tasks.web.page import PageFetch, fetch_problems, parse_fetches
 from nornir_stack.tasks.web.server.apache import apache, list_packages, quote_php, render_apache_config, render_page

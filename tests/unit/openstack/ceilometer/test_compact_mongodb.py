@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from nornir_stack.commands import Command
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
     from tests.unit.scripted import Script
 
 COLLECTOR, RECORD = "ceilometer-collector.service", "/srv/dump/compact.json"

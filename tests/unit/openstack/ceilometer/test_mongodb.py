@@ -19,15 +19,16 @@ from nornir.core.configuration import Config, LoggingConfig
 from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
 from nornir.plugins.runners import SerialRunner
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.mongodb import MongoConnection
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.connections.shell import protocol as framing
 from nornir_stack.connections.shell import session
 from nornir_stack.errors import ConnectError, DatabaseError, RefusedError, TimedOutError
 from nornir_stack.execution import locks
-from nornir_stack.results import Survey
-from nornir_stack.selection import all_hosts
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.reports.survey import Survey
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import parse_record
 from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact
 from nornir_stack.tasks.openstack.ceilometer.mongodb_compact import compact_mongodb, writer_problems
@@ -37,8 +38,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from nornir_stack.chain import BoundTask
-    from nornir_stack.results import Report
+    from nornir_stack.execution.chain_parts import BoundTask
+    from nornir_stack.reports.report import Report
 
 
 HELLO = {"ok": 1, "maxWireVersion": 21, "minWireVersion": 0, "isWritablePrimary": True, "maxBsonObjectSize": 1 << 24}

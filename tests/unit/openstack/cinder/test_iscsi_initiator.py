@@ -1,6 +1,6 @@
 """Names of iSCSI initiators."""
 
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import duplicate_initiator_problems, parse_initiator_name
 
 

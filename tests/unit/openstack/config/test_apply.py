@@ -11,7 +11,7 @@ from oslo_config import cfg
 
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import UsageError
-from nornir_stack.redaction import redact
+from nornir_stack.redaction.masking import redact
 from nornir_stack.remote_files.ini import edit_ini
 from nornir_stack.secret import Secret
 from nornir_stack.tasks.openstack.config.apply import READ_TIMES, apply_files, ineffective_values, list_later_files, parse_times

@@ -29,7 +29,7 @@ from tests.unit.scripted import Reply, reasons
 from tests.unit.system.models import Apt
 
 if TYPE_CHECKING:
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
     from tests.unit.scripted import Script
 
 KEYS = ["/etc/keystone/fernet-keys/0", "/etc/keystone/credential-keys/0"]

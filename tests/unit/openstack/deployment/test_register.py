@@ -5,9 +5,10 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import AuthenticationError
-from nornir_stack.selection import role
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.deployment import register
 from tests.unit.fleets import fleet
 

@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey, to_plain_data
+from nornir_stack.reports.survey import Survey
+from nornir_stack.results.plain_data import to_plain_data
 from nornir_stack.secret import Secret
 from nornir_stack.tasks.openstack.keystone.fernet_keys import (
     FernetKeys,

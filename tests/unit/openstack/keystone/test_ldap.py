@@ -7,14 +7,15 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import validation as schema
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.connections.shell import protocol as framing
 from nornir_stack.connections.shell import session
 from nornir_stack.execution import locks
-from nornir_stack.results import Survey
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.reports.survey import Survey
 from nornir_stack.secret import Secret
-from nornir_stack.selection import role
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.keystone.ldap import (
     DomainCheck,
     check_ca_readable,

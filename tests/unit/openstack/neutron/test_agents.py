@@ -1,6 +1,6 @@
 """Agents of the cloud, and their bridge mappings."""
 
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.openstack.neutron.agents import Agent, agent_problems, bridge_mapping_problems, expected_agents
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from tests.unit.openstack.test_topology import inventory

@@ -12,7 +12,7 @@ from tests.unit.openstack.cloud_hosts import cloud_fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
 
 if TYPE_CHECKING:
-    from nornir_stack.chain import BoundTask
+    from nornir_stack.execution.chain_parts import BoundTask
     from tests.unit.scripted import Script, Site
 
 DISCONNECT = ["delete_ip ip-public", "update_router router-public external_gateway_info={}"]

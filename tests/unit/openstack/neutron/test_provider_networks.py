@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
-from nornir_stack.selection import role
+from nornir_stack.chains.chain import Chain
+from nornir_stack.execution.chain_parts import Stage, bind
+from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.neutron.provider_networks import link_up_unit, provider_network, single_network_options
 from tests.unit.fleets import fleet
 from tests.unit.openstack.neutron.examples import POOL, PUBLIC

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from nornir_stack import validation as schema
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.openstack.nova.console import explain_console_error, proxy_page_problems, set_proxy_type
 from nornir_stack.tasks.openstack.nova.console_check import (
     ConsoleConfig,

@@ -6,12 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.connections.shell import protocol as framing
 from nornir_stack.connections.shell import session
 from nornir_stack.execution import locks
-from nornir_stack.selection import all_hosts
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.openstack.nova import compute_node
 from nornir_stack.tasks.openstack.nova.compute_node import ComputeHosts, discover_hosts
 from tests.unit.fleets import fleet
@@ -19,7 +20,7 @@ from tests.unit.fleets import fleet
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from nornir_stack.results import Report
+    from nornir_stack.reports.report import Report
 
 ALIVE = {"n1": True, "n2": False}
 

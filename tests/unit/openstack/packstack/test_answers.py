@@ -10,7 +10,7 @@ from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventor
 
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.loader import load
-from nornir_stack.redaction import MASK, redact
+from nornir_stack.redaction.masking import MASK, redact
 from nornir_stack.secret import Secret
 from nornir_stack.tasks.openstack.packstack.answers import format_answer_file, format_redacted, get_answers
 from nornir_stack.tasks.openstack.packstack.parameters import answer_problem, parameters

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.openstack.packstack.deploy import host_blockers
 from nornir_stack.tasks.openstack.packstack.preflight import (
     HostFacts,

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.swift import rings as swift_rings
 from nornir_stack.tasks.openstack.swift.rings import (

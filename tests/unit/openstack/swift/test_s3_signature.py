@@ -9,7 +9,7 @@ from botocore.credentials import Credentials
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.openstack.swift.s3 import S3Check, signature_problems
 from nornir_stack.tasks.openstack.swift.s3_signature import sign_v4
 

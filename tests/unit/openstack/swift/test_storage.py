@@ -6,11 +6,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution import locks
+from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.node import Node
-from nornir_stack.selection import all_hosts
+from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.openstack.swift import storage as swift_storage
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage
 from tests.unit.fleets import fleet
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
     from nornir.core.task import Task
 
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
 
 
 def nothing(task: Task, **_: object) -> Result[None]:

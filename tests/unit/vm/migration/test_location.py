@@ -3,7 +3,7 @@
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.vm.migration.location import locate, misplaced_vms
 from tests.unit.vm.migration.examples import ARRIVED, DECLARED, NOTHING, OFF, OFF_ON_TARGET, OLD, PAUSED
 

@@ -15,7 +15,7 @@ from http.client import HTTPException
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import NornirStackError, SecretError, UsageError
-from nornir_stack.redaction import redact
+from nornir_stack.redaction.masking import redact
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

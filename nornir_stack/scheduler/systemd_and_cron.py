@@ -32,7 +32,7 @@ _FIRST_LINE = re.compile(
 
 
 @dataclass(frozen=True)
-class Site:
+class Schedule:
     """How the jobs of an inventory run.
 
     Attributes:
@@ -60,18 +60,18 @@ class Site:
         return [self.program, "schedule", "run", job.name, "--inventory", str(self.inventory)]
 
 
-def unit_name(site: Site, job: Job) -> str:
+def unit_name(schedule: Schedule, job: Job) -> str:
     """Return the name of a job's units, without `.timer` or `.service`."""
-    return f"nornir-stack-{site.name}-{job.name}"
+    return f"nornir-stack-{schedule.name}-{job.name}"
 
 
-def systemd_files(site: Site, jobs: Iterable[Job]) -> dict[str, str]:
+def systemd_files(schedule: Schedule, jobs: Iterable[Job]) -> dict[str, str]:
     """Return the units of the jobs: name to content."""
     files = {}
     for job in jobs:
-        unit = unit_name(site, job)
-        files[f"{unit}.service"] = _signed(site, _SERVICE.format(**_words(site, job)))
-        files[f"{unit}.timer"] = _signed(site, _TIMER.format(**_words(site, job)))
+        unit = unit_name(schedule, job)
+        files[f"{unit}.service"] = _signed(schedule, _SERVICE.format(**_words(schedule, job)))
+        files[f"{unit}.timer"] = _signed(schedule, _TIMER.format(**_words(schedule, job)))
     return files
 
 
@@ -103,12 +103,12 @@ WantedBy=timers.target
 """
 
 
-def _words(site: Site, job: Job) -> dict[str, object]:
+def _words(schedule: Schedule, job: Job) -> dict[str, object]:
     return {
-        "summary": _escaped(f"nornir-stack {site.name}: {job.summary}"),
-        "user": site.user,
-        "folder": _escaped(str(site.inventory.parent)),
-        "command": " ".join(map(_quoted, site.command(job))),
+        "summary": _escaped(f"nornir-stack {schedule.name}: {job.summary}"),
+        "user": schedule.user,
+        "folder": _escaped(str(schedule.inventory.parent)),
+        "command": " ".join(map(_quoted, schedule.command(job))),
         "timeout": job.timeout + STOP_SECONDS,
         "calendar": job.calendar,
         "delay": job.delay,
@@ -127,19 +127,19 @@ def _quoted(word: str) -> str:
     return f'"{_escaped(escaped)}"'
 
 
-def crontab_files(site: Site, jobs: Iterable[Job]) -> dict[str, str]:
+def crontab_files(schedule: Schedule, jobs: Iterable[Job]) -> dict[str, str]:
     """Return the crontab of the jobs: its name and content."""
     lines = ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]
     for job in jobs:
-        command = shlex.join(site.command(job)).replace("%", "\\%")  # crontab(5): a bare % ends the line
-        folder = shlex.quote(str(site.inventory.parent)).replace("%", "\\%")
+        command = shlex.join(schedule.command(job)).replace("%", "\\%")  # crontab(5): a bare % ends the line
+        folder = shlex.quote(str(schedule.inventory.parent)).replace("%", "\\%")
         delay = f"sleep $(shuf -n 1 -i 0-{job.delay})"
-        lines += [f"# {job.summary}", f"{job.cron} {site.user} cd {folder} && {delay} && {command}"]
-    return {site.crontab: _signed(site, "\n".join([*lines, ""]))}
+        lines += [f"# {job.summary}", f"{job.cron} {schedule.user} cd {folder} && {delay} && {command}"]
+    return {schedule.crontab: _signed(schedule, "\n".join([*lines, ""]))}
 
 
-def _signed(site: Site, text: str) -> str:
-    signature = f"# Written by `nornir-stack schedule install` for {site.inventory}, checksum {_checksum(text)}.\n"
+def _signed(schedule: Schedule, text: str) -> str:
+    signature = f"# Written by `nornir-stack schedule install` for {schedule.inventory}, checksum {_checksum(text)}.\n"
     return _FORMAT.format_text(signature + text, as_comment=True)
 
 
@@ -147,10 +147,10 @@ def _checksum(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def is_own(site: Site, text: str) -> bool:
+def is_own(schedule: Schedule, text: str) -> bool:
     """Check whether `schedule install` wrote a file for this inventory, by any path, and that it is unchanged."""
     path = owner(text)
-    return bool(path) and os.path.realpath(path) == os.path.realpath(site.inventory)
+    return bool(path) and os.path.realpath(path) == os.path.realpath(schedule.inventory)
 
 
 def owner(text: str) -> str:
@@ -169,29 +169,29 @@ class FileChanges:
     foreign: Sequence[str]
 
 
-def plan_files(site: Site, wanted: Mapping[str, str], found: Mapping[str, str]) -> FileChanges:
+def plan_files(schedule: Schedule, wanted: Mapping[str, str], found: Mapping[str, str]) -> FileChanges:
     """Compare the wanted files with the files that exist.
 
     Raises:
         UsageError: The files belong to another inventory with the same name.
     """
-    foreign = [name for name in wanted if name in found and not is_own(site, found[name])]
+    foreign = [name for name in wanted if name in found and not is_own(schedule, found[name])]
     if other := next(filter(None, (owner(found[name]) for name in foreign)), ""):
-        raise UsageError(f"The schedule '{site.name}' belongs to {other}. Rename the folder of one of the two inventories.")
+        raise UsageError(f"The schedule '{schedule.name}' belongs to {other}. Rename the folder of one of the two inventories.")
     return FileChanges(
         write={name: text for name, text in wanted.items() if name not in foreign and found.get(name) != text},
-        delete=[name for name, text in found.items() if name not in wanted and is_own(site, text)],
+        delete=[name for name, text in found.items() if name not in wanted and is_own(schedule, text)],
         foreign=foreign,
     )
 
 
-def read_files(site: Site, folder: Path) -> dict[str, str]:
-    """Read the files in a folder that have the name of a site, or that were installed by another path to its inventory."""
+def read_files(schedule: Schedule, folder: Path) -> dict[str, str]:
+    """Read the files in a folder that have the name of a schedule, or that were installed by another path to its inventory."""
     texts = {
         path.name: path.read_text(encoding="utf-8", errors="surrogateescape")
         for path in sorted(folder.glob("nornir-stack-*"))
-        if path.is_file() and (path.name.startswith(site.crontab) or os.access(path, os.R_OK))
+        if path.is_file() and (path.name.startswith(schedule.crontab) or os.access(path, os.R_OK))
     }
     for name, text in texts.items():
         _FORMAT.parse_text(text, where=str(folder / name))
-    return {name: text for name, text in texts.items() if name.startswith(site.crontab) or is_own(site, text)}
+    return {name: text for name, text in texts.items() if name.startswith(schedule.crontab) or is_own(schedule, text)}

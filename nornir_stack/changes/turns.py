@@ -10,7 +10,6 @@ from nornir_stack.errors import RefusedError
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from nornir_stack.changes import ChangeGate
     from nornir_stack.errors import NornirStackError
 
 _POLL_INTERVAL = 0.1
@@ -40,15 +39,18 @@ class Turns:
         self.failed: set[str] = set()
         self._refused: dict[str, NornirStackError] = {}
 
-    def wait(self, host: str, gate: ChangeGate) -> None:
-        """Wait for the turn of a host. Raise the error of `refuse_all` if the host must not be interrupted."""
+    def wait(self, host: str, sleep: Callable[[float, str], None]) -> None:
+        """Wait for the turn of a host. Raise the error of `refuse_all` if the host must not be interrupted.
+
+        `sleep` is `ChangeGate.wait` of its task.
+        """
         if host in self.admitted:
             return
         self.asked.add(host)
         self.waiting.add(host)
         try:
             while host not in self.admitted and host not in self._refused:
-                gate.wait(_POLL_INTERVAL, f"the turn of {host} to stop a service")
+                sleep(_POLL_INTERVAL, f"the turn of {host} to stop a service")
         finally:
             self.waiting.discard(host)
         if host in self._refused:

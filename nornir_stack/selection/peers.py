@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from nornir.core.inventory import Group, Host, Inventory
 
-    from nornir_stack.selection import Selector
+    from nornir_stack.selection.selectors import Selector
 
 # The VMs of a hypervisor can have any role. So a hypervisor is the peer of every host.
 HYPERVISOR = "hypervisor"

@@ -8,24 +8,16 @@ from urllib.parse import quote
 
 from nornir_stack.reports.formatting import status_symbol, status_text
 from nornir_stack.reports.headline import Failure, find_failures, headline
-from nornir_stack.reports.html import render_page, render_table, verdict
+from nornir_stack.reports.html import Cell, render_page, render_table, verdict
 from nornir_stack.text import format_duration, format_time
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from nornir_stack.results import Report, Status
+    from nornir_stack.results.report_data import ReportData
+    from nornir_stack.results.status import Status
 
 _PAGES = {"Runs": "index.html", "Hosts": "hosts.html", "Failures": "failures.html"}
-
-
-@dataclass(frozen=True)
-class Cell:
-    """A cell of a table. `kind` is a status, for the color."""
-
-    text: str
-    address: str = ""
-    kind: str = ""
 
 
 @dataclass(frozen=True)
@@ -65,7 +57,7 @@ class FailureHistory:
     solved: _Run | None = None
 
 
-def build_pages(reports: Iterable[Report], unreported: Iterable[str] = ()) -> Iterator[tuple[str, str]]:
+def build_pages(reports: Iterable[ReportData], unreported: Iterable[str] = ()) -> Iterator[tuple[str, str]]:
     """Yield all pages, as path and HTML.
 
     Args:
@@ -104,7 +96,7 @@ def trace_failures(runs: Iterable[_Run]) -> list[FailureHistory]:
     return sorted(found.values(), key=lambda past: (past.solved is not None, -len(past.runs), -past.runs[-1].started))
 
 
-def _summarize(report: Report) -> _Run:
+def _summarize(report: ReportData) -> _Run:
     return _Run(
         report.run,
         report.chain,

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from nornir_stack.commands import Output
-from nornir_stack.redaction import LineRedactor, redact
+from nornir_stack.redaction.masking import LineRedactor, redact
 
 _MAX_LINE = 1 << 20  # characters. A longer line is passed in parts
 _HELD_BACK = 1 << 16  # of such a line, because a secret may be incomplete there

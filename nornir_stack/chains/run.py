@@ -4,22 +4,26 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from nornir_stack.chain import Chain, Stage, to_bound_task
+from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError, StoppedError, UsageError, as_sentences, refuse
+from nornir_stack.execution.chain_parts import Stage, to_bound_task
+from nornir_stack.execution.chain_run import begin_decision, end_decision, prepare_step, run_step
 from nornir_stack.execution.requirements import require_installed
-from nornir_stack.redaction import redact
-from nornir_stack.results import function_name
-from nornir_stack.selection import require_selector
+from nornir_stack.redaction.masking import redact
+from nornir_stack.results.task_result import function_name
+from nornir_stack.selection.selectors import require_selector
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from nornir.core.inventory import Inventory
 
-    from nornir_stack.chain import BoundTask, Check, Serial
-    from nornir_stack.execution.chain_run import ChainRun, Decision, Steps
-    from nornir_stack.results import Result, Survey
-    from nornir_stack.selection import Selector
+    from nornir_stack.execution.chain_parts import BoundTask, Check, Serial
+    from nornir_stack.execution.chain_run import Decision, Steps
+    from nornir_stack.execution.run_context import RunContext
+    from nornir_stack.reports.survey import Survey
+    from nornir_stack.results.task_result import Result
+    from nornir_stack.selection.selectors import Selector
 
 
 class _Silence(NamedTuple):
@@ -45,8 +49,8 @@ class Run:
     the function with the status `unknown`, and the chain that included it continues.
     """
 
-    def __init__(self, engine: ChainRun, steps: Steps) -> None:
-        self._engine = engine
+    def __init__(self, context: RunContext, steps: Steps) -> None:
+        self._context = context
         self._steps = steps
         self._decision: Decision | None = None
         self._has_uncertain_read = False
@@ -55,12 +59,12 @@ class Run:
     @property
     def inventory(self) -> Inventory:
         """The whole inventory, even if the run is limited to some hosts."""
-        return self._engine.nr.inventory
+        return self._context.nr.inventory
 
     @property
     def dry_run(self) -> bool:
         """Whether this is a dry run. Stages need no test for that, because the engine sends none of their changes."""
-        return self._engine.state.dry_run
+        return self._context.state.dry_run
 
     def read[T](
         self, task: Callable[..., Result[T]] | BoundTask[T], hosts: Selector, *, name: str = "", allow_missing: bool = False
@@ -77,12 +81,12 @@ class Run:
         require_selector("run.read", hosts)
         bound = to_bound_task(task)
         self._end_decision()
-        self._engine.prepare_step(self._steps, hosts)
+        prepare_step(self._context, self._steps, hosts)
         if self._steps.stopped:
             raise StoppedError(self._steps.stopped)
-        self._decision = self._engine.begin_decision(self._steps.new_path(name or bound.name), hosts)
+        self._decision = begin_decision(self._context, self._steps.new_path(name or bound.name), hosts)
         self._has_uncertain_read = self._decision.is_uncertain
-        survey, self._decision.hosts = self._engine.runner.observe(bound, hosts)
+        survey, self._decision.hosts = self._context.runner.observe(bound, hosts)
         for host in survey:
             self._unanswered.pop((function_name(bound.function), host), None)
         if not allow_missing:
@@ -106,17 +110,17 @@ class Run:
         So a chain that asks also needs a parameter that gives the answer.
         """
         self._end_decision()
-        if self._engine.ask is None or self.dry_run or self._engine.state.stop.is_set():
+        if self._context.ask is None or self.dry_run or self._context.state.stop.is_set():
             return False
-        self._engine.emit("question")
+        self._context.emit("question")
         try:
-            return self._engine.ask(redact(question))
+            return self._context.ask(redact(question))
         finally:
-            self._engine.emit("answer")
+            self._context.emit("answer")
 
     def left_out(self, hosts: Selector) -> list[str]:
         """List those of these hosts that stages do not change, because of the run's limit or `skip` in the inventory."""
-        return [name for name in hosts.resolve(self.inventory) if self._engine.skip_reason(name)]
+        return [name for name in hosts.resolve(self.inventory) if self._context.skip_reason(name)]
 
     def explain(self, reasons: Sequence[str]) -> None:
         """Add sentences to the report that explain why the chain takes the next steps, or none."""
@@ -138,10 +142,10 @@ class Run:
             is_outage: A whole service is down. The schedule then sends no other problems until it is back.
             down: The hosts whose service is down. Other jobs of the schedule then do not report these hosts again.
         """
-        if not (self._steps.path or self._engine.hosts_to_change or self._engine.has_left_out_work):
-            self._engine.answer = answer
-            self._engine.is_outage = is_outage
-            self._engine.down = tuple(down)
+        if not (self._steps.path or self._context.hosts_to_change or self._context.has_left_out_work):
+            self._context.answer = answer
+            self._context.is_outage = is_outage
+            self._context.down = tuple(down)
 
     def stage(
         self,
@@ -179,23 +183,23 @@ class Run:
         if isinstance(part, Chain):
             require_installed(part, self.inventory)
         self._end_decision()
-        if not self._engine.run_step(self._steps, part):
+        if not run_step(self._context, self._steps, part):
             raise StoppedError(self._steps.stopped)
 
     def has_included(self, chain: Chain) -> bool:
         """Tell whether a chain of this name has already succeeded in this run, whatever its arguments were."""
-        return chain.name in self._engine.finished_chains
+        return chain.name in self._context.finished_chains
 
     def _current_decision(self) -> Decision:
         """Return the decision that follows the last read. After a stage, begin one without hosts."""
         if self._decision is None:
-            self._decision = self._engine.begin_decision(self._steps.new_path("decision"))
+            self._decision = begin_decision(self._context, self._steps.new_path("decision"))
             self._decision.is_uncertain = self._has_uncertain_read
         return self._decision
 
     def _end_decision(self, error: Exception | None = None) -> None:
         decision, self._decision = self._decision, None
-        if decision and not self._engine.end_decision(decision, error):
+        if decision and not end_decision(self._context, decision, error):
             self._steps.stop(f"{decision.path} failed.")
 
     def _call(self, function: Callable[[Run], object]) -> None:
@@ -207,7 +211,7 @@ class Run:
         except SystemExit:
             error = UsageError("A chain function must not call sys.exit(). End it with `return` or run.refuse().")
         except Exception as raised:  # a bug in a function ends the chain, but not the report
-            if isinstance(raised, UsageError) and not (self._engine.stages or self._decision):
+            if isinstance(raised, UsageError) and not (self._context.stages or self._decision):
                 raise  # wrong arguments, before there is anything to report
             error = _unreported_error(raised)
         if error:
@@ -220,8 +224,8 @@ class Run:
         """Return the error for hosts that the function has passed over. Its conclusion does not cover them."""
         silences = self._unanswered.values()
         self._current_decision().is_uncertain = all(silence.is_uncertain for silence in silences)
-        if not (self._steps.path or self._engine.is_outage):
-            self._engine.answer = ""
+        if not (self._steps.path or self._context.is_outage):
+            self._context.answer = ""
         return RefusedError("\n".join(dict.fromkeys(silence.problem for silence in silences)))
 
 

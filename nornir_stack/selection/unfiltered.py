@@ -10,7 +10,7 @@ from nornir.core.inventory import Hosts, Inventory
 from nornir.core.plugins.inventory import InventoryPluginRegister
 from nornir.init_nornir import load_inventory
 
-from nornir_stack.selection import Selector, hosts
+from nornir_stack.selection.selectors import Selector, hosts
 
 if TYPE_CHECKING:
     from nornir.core.inventory import Host

@@ -1,37 +1,24 @@
-"""Chains and their parts: stages, checks and chain functions. They are values; `execution.executor` runs them."""
-
-from __future__ import annotations
+"""The parts of a chain, as values: tasks with their arguments, checks and stages."""
 
 import inspect
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, overload
+from typing import Any, Concatenate, overload
 
-from nornir_stack.arguments import check_texts, parse_arguments
+from nornir.core.task import Task
+
+from nornir_stack.arguments import check_texts
+from nornir_stack.changes.turns import Turns
+from nornir_stack.connections.client import Client
 from nornir_stack.errors import UsageError, as_sentences
 from nornir_stack.node import Node
-from nornir_stack.redaction import escape_controls
-from nornir_stack.results import function_name
-from nornir_stack.selection import require_selector
+from nornir_stack.redaction.masking import escape_controls
+from nornir_stack.reports.survey import Survey
+from nornir_stack.results.task_result import Result, function_name
+from nornir_stack.selection.selectors import Selector, require_selector
 from nornir_stack.signatures import signature_of
-lazy from nornir_stack.execution.executor import execute
-lazy from nornir_stack.reports.kernel import notebook_shell
-lazy from nornir_stack.reports.notebook import run_in_notebook
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from nornir.core import Nornir
-    from nornir.core.task import Task
-
-    from nornir_stack.connections.client import Client
-    from nornir_stack.execution.events import Listener
-    from nornir_stack.execution.run import Run
-    from nornir_stack.execution.turns import Turns
-    from nornir_stack.results import Report, Result, Survey
-    from nornir_stack.selection import Selector
 
 type Serial = int | str | Sequence[int | str] | None
 
@@ -40,7 +27,6 @@ _RESERVED_PARAMETERS = frozenset({"name", "severity_level", "raise_on_error", "o
 _NOT_A_TASK = (
     "this is a chain, not a task. Run it with CHAIN(...).run(nr), or with run.include(CHAIN(...)) in a chain function."
 )
-_NAMED = (inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.Parameter.KEYWORD_ONLY)
 
 
 @dataclass(frozen=True)
@@ -96,11 +82,12 @@ def bind(function: Callable[..., object], /, **arguments: Any) -> BoundTask:
     return BoundTask(function, arguments)
 
 
-def require_task(function: Callable[..., object] | Chain) -> None:
+def require_task(function: Callable[..., object] | ChainData) -> None:
     """Raise UsageError for a chain, a function that creates one, a coroutine or a generator."""
-    if isinstance(function, Chain):
+    if isinstance(function, ChainData):
         raise UsageError(f"{function.name}: {_NOT_A_TASK}")
-    if signature_of(function).return_annotation in (Chain, "Chain"):
+    returned = signature_of(function).return_annotation
+    if returned == "Chain" or (isinstance(returned, type) and issubclass(returned, ChainData)):
         raise UsageError(f"{function_name(function)}: {_NOT_A_TASK}")
     if inspect.iscoroutinefunction(function):  # its body would run after the call, without the engine's guards
         raise UsageError(f"{function_name(function)}: a task cannot be 'async def'. Write it with 'def'.")
@@ -237,7 +224,7 @@ class Plan[T]:
 
     name: str
     observe: Callable[..., Result[T]] | BoundTask[T]
-    decide: Callable[[Survey[T]], Chain]
+    decide: Callable[[Survey[T]], ChainData]
     hosts: Selector
 
     def __post_init__(self) -> None:
@@ -247,194 +234,28 @@ class Plan[T]:
             check_texts(self.decide.func, self.decide.keywords)
 
 
-class Chain:
-    """Named parts in order: stages and chains.
+@dataclass(eq=False, repr=False)
+class ChainData:
+    """What the engine needs to know of a chain. `Chain` describes the fields, and adds `run`."""
 
-    Args:
-        name: For reports.
-        parts: Their names must differ.
-        uninterruptible: The first Ctrl-C does not stop the chain between its parts.
-        reasons: Sentences that explain why these parts were chosen.
-        unfinished: What remains to be done if the chain fails or is aborted, such as "db1 is still drained". The report has it
-            if the chain has changed something, unless its `always` stages succeeded.
-        warnings: What an operator should fix. The run then has exit code 3 if nothing failed.
-        needs: The clients that its tasks use and that need an extra of this package, such as `OpenStackClient`. If a package is
-            missing, the chain does not begin. The chains among its parts add theirs.
-    """
-
-    locks = True  # see `chain`
-
-    def __init__(
-        self,
-        name: str,
-        *parts: Stage | Plan[Any] | Chain,
-        uninterruptible: bool = False,
-        reasons: Sequence[str] = (),
-        unfinished: str = "",
-        warnings: Sequence[str] = (),
-        needs: Sequence[type[Client[Any]]] = (),
-    ) -> None:
-        self.name = escape_controls(name)
-        self.parts = parts
-        self.uninterruptible = uninterruptible
-        self.reasons = tuple(reasons)
-        self.unfinished = unfinished
-        self.warnings = tuple(warnings)
-        self.needs: set[type[Client[Any]]] = set(needs)
-        for part in parts:
-            _require_part(name, part)
-            if isinstance(part, Chain):
-                self.needs |= part.needs
-        names = [part.name for part in parts]
-        if twice := [name_ for name_ in names if names.count(name_) > 1]:
-            raise UsageError(f"Chain '{name}' has two parts with the name '{twice[0]}'. Reports need different names.")
+    name: str
+    parts: tuple[Stage | Plan[Any] | ChainData, ...]
+    uninterruptible: bool
+    reasons: tuple[str, ...]
+    unfinished: str
+    warnings: tuple[str, ...]
+    needs: set[type[Client[Any]]]
+    locks: bool = True  # see `chain`
 
     @property
     def decides(self) -> bool:
         """Whether some steps are chosen only while the chain runs."""
-        return any(isinstance(part, Plan) or (isinstance(part, Chain) and part.decides) for part in self.parts)
+        return any(isinstance(part, Plan) or (isinstance(part, ChainData) and part.decides) for part in self.parts)
 
     @property
     def __name__(self) -> str:
         """Explain the mistake if Nornir asks for this."""
         raise AttributeError(f"{self.name}: {_NOT_A_TASK}")
-
-    def __repr__(self) -> str:
-        return f"Chain({self.name!r}, {', '.join(repr(part.name) for part in self.parts)})"
-
-    def run(
-        self,
-        nr: Nornir,
-        *,
-        dry_run: bool = False,
-        limit: str | Selector | None = None,
-        wait: float = 10.0,
-        timeout: float | None = None,
-        job: str = "",
-        listeners: Sequence[Listener] = (),
-        command: str = "",
-        ask: Callable[[str], bool] | None = None,
-    ) -> Report:
-        """Run the chain on an inventory. A notebook shows the progress, and at the end the report.
-
-        Args:
-            nr: The inventory. A copy from `nr.filter` works like `limit`.
-            dry_run: Read the hosts and report the changes, but do not make them. Nornir's own `dry_run` also counts.
-            limit: Change only these hosts, such as `db,lb1`. All hosts are still read.
-            wait: Seconds to wait for the lock of another run.
-            timeout: End each task on a host after this time in seconds. Shorter limits of the chain stay.
-            job: The scheduled job that runs the chain. Each job has its own history.
-            listeners: Called for every event of the run.
-            command: The command line that runs this again. The report of a failed run shows it.
-            ask: Shows a question of the chain (`Run.ask`), and returns whether the operator agrees. By default the answer is no.
-
-        Returns:
-            The report, even if hosts failed.
-
-        Raises:
-            UsageError: The chain or a selection does not fit the inventory. Nothing was changed.
-            LockedError: Another run has a lock. Nothing was changed.
-            Interrupted: The run was interrupted. The exception has the report.
-        """
-
-        def run(*more: Listener) -> Report:
-            everyone = (*listeners, *more)
-            return execute(
-                self,
-                nr,
-                dry_run=dry_run,
-                limit=limit,
-                wait=wait,
-                timeout=timeout,
-                job=job,
-                listeners=everyone,
-                command=command,
-                ask=ask,
-            )
-
-        if not notebook_shell():
-            return run()
-
-        return run_in_notebook(run)
-
-
-def _require_part(name: str, part: object) -> None:
-    if isinstance(part, Check):
-        raise UsageError(f"Chain '{name}': a check is not a part by itself. Give it to a stage, as 'before' or 'after'.")
-    if not isinstance(part, (Stage, Plan, Chain)):
-        raise UsageError(f"Chain '{name}' takes stages and chains, each as one argument, but got a {type(part).__name__}.")
-
-
-class FunctionChain(Chain):
-    """A chain whose steps a function chooses while it runs. `chain` creates it."""
-
-    def __init__(
-        self,
-        name: str,
-        function: Callable[[Run], None],
-        hosts: Selector,
-        needs: Sequence[type[Client[Any]]] = (),
-        *,
-        locks: bool = True,
-    ) -> None:
-        super().__init__(name, needs=needs)
-        self.locks = locks
-        self.function = function
-        self.hosts = hosts
-
-    @property
-    def decides(self) -> bool:
-        return True
-
-    def __repr__(self) -> str:
-        return f"Chain({self.name!r})"
-
-
-def chain[**P](
-    name: str = "", *, hosts: Selector, needs: Sequence[type[Client[Any]]] = (), locks: bool = True
-) -> Callable[[Callable[Concatenate[Run, P], None]], Callable[P, Chain]]:
-    """Make a chain of a function that reads hosts, refuses and runs stages. Its first parameter is a `Run`.
-
-    Calling the decorated function with the other arguments does nothing yet. It returns a `Chain`.
-
-    Args:
-        name: For reports. By default, the name of the function.
-        hosts: The hosts that the run locks before the function begins, so that no other run changes what it reads. Stages lock
-            further hosts when they begin.
-        needs: As for `Chain`. A chain that the function includes is only checked when it begins, unless its clients are here too.
-        locks: With False, a run of this chain takes no lock, so it also works during other runs. Use it only for checks.
-
-    Raises:
-        UsageError: The arguments of a call do not fit the function.
-    """
-    require_selector("chain", hosts)
-
-    def decorate(function: Callable[Concatenate[Run, P], None]) -> Callable[P, Chain]:
-        if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):  # a call would not run the body
-            raise UsageError(f"{function_name(function)}: a chain function cannot be 'async def' or have 'yield'.")
-        _run, *others = signature_of(function).parameters.values()
-        if any(parameter.kind not in _NAMED for parameter in others):
-            raise UsageError(
-                f"{function_name(function)}: each parameter of a chain function needs a name, without '/', '*args' or '**'."
-            )
-        signature = inspect.Signature(others, return_annotation=Chain)
-
-        @wraps(function)
-        def create(*positional: P.args, **named: P.kwargs) -> Chain:
-            try:
-                given = signature.bind(*positional, **named)
-            except TypeError as error:
-                raise UsageError(f"{name or function.__name__}: {error}") from None
-            arguments = parse_arguments(function, given.arguments)
-            return FunctionChain(name or function.__name__, partial(function, **arguments), hosts, needs, locks=locks)
-
-        # help() and the command line show these.
-        create.__dict__["__signature__"] = signature
-        annotations = {one.name: one.annotation for one in others if one.annotation is not one.empty}
-        create.__annotations__ = {**annotations, "return": Chain}
-        return create
-
-    return decorate
 
 
 def batches(hosts: Sequence[str], serial: Serial) -> list[tuple[str, ...]]:

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Self
 
-from nornir_stack.spellings import MIN_LENGTH, is_weak, list_encodings, list_escapes
+from nornir_stack.redaction.spellings import MIN_LENGTH, is_weak, list_encodings, list_escapes
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence

@@ -9,7 +9,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from nornir_stack.commands import Output
-from nornir_stack.redaction import redact, redact_lines
+from nornir_stack.redaction.masking import redact, redact_lines
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -13,11 +13,11 @@ from types import FrameType
 
 from nornir.core.task import Task
 
-from nornir_stack.redaction import MASK, SecretText, contains_secret
+from nornir_stack.redaction.masking import MASK, SecretText, contains_secret
+from nornir_stack.redaction.reveals import frames_from, is_library, revealed_by, revealed_for
+from nornir_stack.redaction.spellings import find_spellings, is_weak
 from nornir_stack.remote_files.secret_modes import split_windows
-from nornir_stack.reveals import frames_from, is_library, revealed_by, revealed_for
 from nornir_stack.secret import Secret, reveal
-from nornir_stack.spellings import find_spellings, is_weak
 
 _WORD = re.compile(r"(?:[^\W_]|[\udc80-\udcff])+")
 # The result of a hash or an encoding: letters and digits in turn, or bytes that are not text. Not `ed25519` or `ExecStart`.

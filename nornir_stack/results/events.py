@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from nornir_stack.redaction import redact_data
+from nornir_stack.redaction.masking import redact_data
 
 # Data with free text. All other data are names, numbers and states.
 _TEXTS = frozenset({"description", "error", "problems", "reasons"})

@@ -7,9 +7,10 @@ from typing import Any, Concatenate, cast
 from nornir.core.task import Task
 
 from nornir_stack.arguments import parses_arguments
-from nornir_stack.changes import ChangeGate, change_log_of, join_diffs
+from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.log import change_log_of, join_diffs
 from nornir_stack.errors import DryRunUnknownError
-from nornir_stack.results import Result
+from nornir_stack.results.task_result import Result
 
 
 def continues_dry_run[**P, R](function: Callable[Concatenate[Task, P], R]) -> Callable[Concatenate[Task, P], R]:

@@ -6,10 +6,12 @@ from dataclasses import KW_ONLY, dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from nornir_stack.chain import BoundTask, Chain, Check, FunctionChain, bind
+from nornir_stack.chains.chain import Chain
+from nornir_stack.chains.functions import FunctionChain
 from nornir_stack.errors import UsageError
-from nornir_stack.peers import GuardedCluster, guard_cluster
-from nornir_stack.selection import hosts, require_selector
+from nornir_stack.execution.chain_parts import BoundTask, Check, bind
+from nornir_stack.selection.peers import GuardedCluster, guard_cluster
+from nornir_stack.selection.selectors import hosts, require_selector
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:
@@ -17,9 +19,10 @@ if TYPE_CHECKING:
 
     from nornir.core.inventory import Inventory
 
-    from nornir_stack.execution.run import Run
-    from nornir_stack.results import Result, Survey
-    from nornir_stack.selection import Selector
+    from nornir_stack.chains.run import Run
+    from nornir_stack.reports.survey import Survey
+    from nornir_stack.results.task_result import Result
+    from nornir_stack.selection.selectors import Selector
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,0 +1,1 @@
+"""What users write chains with. `execution` runs them."""

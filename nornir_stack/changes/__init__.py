@@ -1,0 +1,1 @@
+"""What decides whether, and when, a task may change its host."""

@@ -1,0 +1,1 @@
+"""The messages of scheduled jobs. The alerts of Prometheus are in tasks/monitoring/rules."""
