@@ -3,17 +3,11 @@
 `__init__.pyi` lists the public names. Each is imported on first use, so that programs start fast.
 """
 
-from __future__ import annotations
-
 import logging
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 import lazy_loader
-
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    from nornir.core import Nornir
+lazy from nornir.core import Nornir
 
 __getattr__, _, __all__ = lazy_loader.attach_stub(__name__, __file__)
 

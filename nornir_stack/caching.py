@@ -1,13 +1,8 @@
 """Compute a value once for all hosts."""
 
-from __future__ import annotations
-
 import threading
+from collections.abc import Callable, Hashable
 from functools import lru_cache, wraps
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable
 
 
 def shared_cache[T](*, size: int) -> Callable[[Callable[..., T]], Callable[..., T]]:

@@ -23,20 +23,27 @@ with a stricter pattern (`matching`), not `str`. tests/unit/test_injection.py ch
 Import the types of the fields outside of `if TYPE_CHECKING`, since they are evaluated at run time.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from fractions import Fraction
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, Protocol
+from typing import Annotated, Any, ClassVar, Literal, Protocol
 
-from pydantic import AfterValidator, BeforeValidator, Field, Strict, StringConstraints
-from pydantic_core import core_schema
+from nornir.core.inventory import Host
+from pydantic import (
+    AfterValidator,
+    BeforeValidator,
+    Field,
+    GetCoreSchemaHandler,
+    GetJsonSchemaHandler,
+    Strict,
+    StringConstraints,
+)
+from pydantic_core import CoreSchema, core_schema
 
 from nornir_stack.errors import InventoryError
 from nornir_stack.validation import DataPath, ValidationProblem, list_keys, validate
@@ -50,13 +57,6 @@ from nornir_stack.values import (
     parse_network,
     parse_switch,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir.core.inventory import Host
-    from pydantic import GetCoreSchemaHandler, GetJsonSchemaHandler
-    from pydantic_core import CoreSchema
 
 
 class Settings(Protocol):

@@ -7,17 +7,13 @@
 Raise the version if an earlier release would misread the file, and keep reading all earlier versions.
 """
 
-from __future__ import annotations
-
 import json
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack.errors import LaterFormatError
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 _KEY = "format"
 _FIRST_LINE = re.compile(rf"(?:# )?{_KEY} (\d+)(?:\n|\Z)", re.ASCII)

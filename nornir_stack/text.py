@@ -1,20 +1,15 @@
 """Words, sizes and dates for people."""
 
-from __future__ import annotations
-
 import difflib
 import hashlib
 import re
 import time
 from collections import defaultdict
+from collections.abc import Iterable
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING
 
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.values import parse_duration, parse_time
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 _MINUTE, _HOUR, _DAY = 60, 3600, 86400
 _AGE = re.compile(r"[0-9]{1,5} ?d")  # only days: `6m` would be minutes, but mean months

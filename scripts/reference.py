@@ -24,9 +24,10 @@ from ruamel.yaml import YAML
 
 import nornir_stack
 from nornir_stack import Secret, settings, testing
-from nornir_stack.cli.arguments import parameters
 from nornir_stack.cli.list_command import GROUPS
-from nornir_stack.cli.registry import entries, python_lines, summary
+from nornir_stack.cli.parameters import parameters
+from nornir_stack.cli.registry import entries, summary
+from nornir_stack.cli.run.help_text import python_lines
 from nornir_stack.inventory.common_keys import CommonData, DefaultsData, GroupData, HostData
 from nornir_stack.inventory.connection_options import EXTRAS
 from nornir_stack.inventory.hosts_and_groups import ConnectionEntry
@@ -403,7 +404,8 @@ def _public(name: str, value: Any) -> Iterator[str]:
 def _members(value: type[Any]) -> Iterator[str]:
     lines = []
     members: dict[str, Any] = {}
-    for part in reversed(value.__mro__ if value is nornir_stack.Node else [value]):
+    has_parts = value in (nornir_stack.Node, nornir_stack.Chain, nornir_stack.Report)  # their base classes are internal
+    for part in reversed(value.__mro__ if has_parts else [value]):
         members |= vars(part)
     for member, found in members.items():
         function = property(found.func) if isinstance(found, cached_property) else found

@@ -1,28 +1,22 @@
 """Bootstrap and join for any cluster: the user says how to observe, bootstrap and join a member, and this keeps the order safe."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import KW_ONLY, dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from nornir.core.inventory import Inventory
 
 from nornir_stack.chains.chain import Chain
 from nornir_stack.chains.functions import FunctionChain
+from nornir_stack.chains.run import Run
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.chain_parts import BoundTask, Check, bind
+from nornir_stack.reports.survey import Survey
+from nornir_stack.results.task_result import Result
 from nornir_stack.selection.peers import GuardedCluster, guard_cluster
-from nornir_stack.selection.selectors import hosts, require_selector
+from nornir_stack.selection.selectors import Selector, hosts, require_selector
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Sequence
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.chains.run import Run
-    from nornir_stack.reports.survey import Survey
-    from nornir_stack.results.task_result import Result
-    from nornir_stack.selection.selectors import Selector
 
 
 @dataclass(frozen=True, kw_only=True)

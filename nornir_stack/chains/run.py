@@ -1,29 +1,20 @@
 """The object through which a chain function reads hosts and runs stages."""
 
-from __future__ import annotations
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, NamedTuple
 
-from typing import TYPE_CHECKING, Any, NamedTuple
+from nornir.core.inventory import Inventory
 
 from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError, StoppedError, UsageError, as_sentences, refuse
-from nornir_stack.execution.chain_parts import Stage, to_bound_task
-from nornir_stack.execution.chain_run import begin_decision, end_decision, prepare_step, run_step
+from nornir_stack.execution.chain_parts import BoundTask, Check, Serial, Stage, to_bound_task
+from nornir_stack.execution.chain_run import Decision, Steps, begin_decision, end_decision, prepare_step, run_step
 from nornir_stack.execution.requirements import require_installed
+from nornir_stack.execution.run_context import RunContext
 from nornir_stack.redaction.masking import redact
-from nornir_stack.results.task_result import function_name
-from nornir_stack.selection.selectors import require_selector
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.execution.chain_parts import BoundTask, Check, Serial
-    from nornir_stack.execution.chain_run import Decision, Steps
-    from nornir_stack.execution.run_context import RunContext
-    from nornir_stack.reports.survey import Survey
-    from nornir_stack.results.task_result import Result
-    from nornir_stack.selection.selectors import Selector
+from nornir_stack.reports.survey import Survey
+from nornir_stack.results.task_result import Result, function_name
+from nornir_stack.selection.selectors import Selector, require_selector
 
 
 class _Silence(NamedTuple):

@@ -1,16 +1,9 @@
 """Let the hosts of a batch stop running services one after the other, while they do everything else in parallel."""
 
-from __future__ import annotations
-
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable
 
-from nornir_stack.errors import RefusedError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from nornir_stack.errors import NornirStackError
+from nornir_stack.errors import NornirStackError, RefusedError
 
 _POLL_INTERVAL = 0.1
 

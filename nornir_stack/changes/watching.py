@@ -4,17 +4,13 @@ A task of a Nornir plugin takes its connection from the host and sends what it l
 the host. So while nothing may change, a connection is available only to `Node`, to the clients, and to tasks marked `only_reads`.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import wraps
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack.errors import UnwatchedError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 # The engine sets this in the thread of each host.
 FORBIDS_CHANGES: ContextVar[bool] = ContextVar("forbids_changes", default=False)

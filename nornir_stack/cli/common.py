@@ -1,25 +1,19 @@
 """Open the inventory for a command."""
 
-from __future__ import annotations
-
 import sys
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
 lazy import logging
+
+lazy from nornir.core import Nornir
 
 from nornir_stack.cli.output import print_error
 from nornir_stack.errors import UsageError
 lazy from nornir_stack.connections.command_log import LOGGER
 lazy from nornir_stack.inventory import load
 lazy from nornir_stack.reports.progress import PlainProgress, show_progress
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir.core import Nornir
-
-    from nornir_stack.results.events import Listener
+lazy from nornir_stack.results.events import Listener
 
 SHOW_COMMANDS = 2  # -vv
 

@@ -3,25 +3,19 @@
 argcomplete calls the functions `complete_*`. The parser needs them, so this module imports nothing heavy.
 """
 
-from __future__ import annotations
-
+from argparse import Namespace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 lazy from argcomplete.shell_integration import shellcode
+lazy from nornir.core.inventory import Inventory
 
-lazy from nornir_stack.cli.arguments import parameters
 lazy from nornir_stack.cli.output import print_line
+lazy from nornir_stack.cli.parameters import parameters
 lazy from nornir_stack.cli.registry import entries, find
 lazy from nornir_stack.errors import NornirStackError
 lazy from nornir_stack.execution.history import list_runs
 lazy from nornir_stack.inventory import load
 lazy from nornir_stack.scheduler.jobs import JOBS
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from nornir.core.inventory import Inventory
 
 # The parameters of chains and tasks that take hosts of the inventory
 HOST_PARAMETERS = frozenset({"keep_data_of", "lost", "member", "members", "new", "node", "nodes", "old", "storage_host", "vm"})

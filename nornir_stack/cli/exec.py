@@ -1,11 +1,10 @@
 """The command `exec`: run a shell command on hosts, and show equal outputs together."""
 
-from __future__ import annotations
-
 import sys
+from argparse import Namespace
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from nornir.core import Nornir
 from nornir.core.task import Task
 from rich.console import Console
 from rich.text import Text
@@ -14,26 +13,18 @@ from nornir_stack.chains.chain import Chain
 from nornir_stack.cli.common import SHOW_COMMANDS, open_inventory, show_run
 from nornir_stack.cli.formats import format_report
 from nornir_stack.cli.output import print_error, print_result
-from nornir_stack.commands import sh
+from nornir_stack.commands import Output, sh
 from nornir_stack.errors import LockedError, UsageError
 from nornir_stack.execution.chain_parts import BoundTask, Stage, bind, interrupts_host
 from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 from nornir_stack.node import Node
 from nornir_stack.redaction.masking import redact, redact_lines
-from nornir_stack.reports.report import Interrupted
+from nornir_stack.reports.report import Interrupted, Report
+from nornir_stack.results.report_data import HostReport
+from nornir_stack.results.task_result import Result
 from nornir_stack.rollback.apply import apply_with_rollback
 from nornir_stack.rollback.lockout_commands import can_stop_services, find_lockout_command
 from nornir_stack.selection.selectors import parse_selection, shell_hosts
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from nornir.core import Nornir
-
-    from nornir_stack.commands import Output
-    from nornir_stack.reports.report import Report
-    from nornir_stack.results.report_data import HostReport
-    from nornir_stack.results.task_result import Result
 
 _LOCKED = 4
 

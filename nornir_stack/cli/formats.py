@@ -1,21 +1,17 @@
 """Reports for other programs: JSON, YAML, and JUnit's XML, which CI systems read."""
 
-from __future__ import annotations
-
 import io
 import json
 import re
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 from xml.etree import ElementTree as ET
 
 lazy from ruamel.yaml import YAML
 lazy from ruamel.yaml.scalarstring import walk_tree
 
+from nornir_stack.reports.report import Report
+from nornir_stack.results.report_data import HostReport
 from nornir_stack.results.status import Status
-
-if TYPE_CHECKING:
-    from nornir_stack.reports.report import Report
-    from nornir_stack.results.report_data import HostReport
 
 _NOT_XML = re.compile("[\ud800-\udfff\ufffe\uffff]")  # redaction has escaped the other forbidden characters
 

@@ -1,19 +1,14 @@
 """The command `lab`: boot the hosts of the inventory as containers on this machine."""
 
-from __future__ import annotations
-
 import os
-from typing import TYPE_CHECKING
+from argparse import Namespace
 
+from nornir_stack.cli.options.parser import LAB_RESULTS
 from nornir_stack.cli.output import print_error, print_line
-from nornir_stack.cli.parser import LAB_RESULTS
 from nornir_stack.inventory import load
 from nornir_stack.lab import Lab, lab_of_inventory
 from nornir_stack.lab.saves import list_saves
 from nornir_stack.text import format_size, join_words
-
-if TYPE_CHECKING:
-    from argparse import Namespace
 
 _MIB = 1 << 20
 

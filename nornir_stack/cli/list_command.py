@@ -1,21 +1,16 @@
 """The command `list`: show what users can run."""
 
-from __future__ import annotations
-
 import json
+from argparse import Namespace
 from textwrap import fill
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.registry import entries, summary
 from nornir_stack.errors import UsageError
 from nornir_stack.text import did_you_mean
-lazy from nornir_stack.cli.arguments import parameters
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from nornir_stack.cli.registry import Entry
+lazy from nornir_stack.cli.parameters import parameters
+lazy from nornir_stack.cli.registry import Entry
 
 # In the order of the list. Groups of other packages follow.
 GROUPS = {

@@ -1,8 +1,10 @@
 """The command `lock`: show and break the locks of hosts."""
 
-from __future__ import annotations
+from argparse import Namespace
 
-from typing import TYPE_CHECKING
+from nornir.core import Nornir
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host
 
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.cli.common import open_inventory
@@ -13,13 +15,6 @@ from nornir_stack.execution import locks
 from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.placement import placement_of
 from nornir_stack.selection.selectors import has_shell, hosts
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from nornir.core import Nornir
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
 
 
 def command(args: Namespace) -> int:

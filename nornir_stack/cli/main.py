@@ -1,8 +1,6 @@
 # PYTHON_ARGCOMPLETE_OK
 """The command `nornir-stack`. Each subcommand has its own module, which is imported when it runs."""
 
-from __future__ import annotations
-
 import gc
 import importlib
 import os
@@ -10,14 +8,16 @@ import shlex
 import signal
 import sys
 import traceback
-from argparse import _SubParsersAction
+from argparse import ArgumentParser, Namespace, _SubParsersAction
+from collections.abc import Iterable, Sequence
 from itertools import takewhile
 from pathlib import Path
-from typing import TYPE_CHECKING
+from types import FrameType
 lazy import importlib.metadata
 
 lazy import argcomplete
 
+from nornir_stack.cli.options.parser import build
 from nornir_stack.cli.output import (
     escape_unencodable,
     exit_code,
@@ -28,18 +28,19 @@ from nornir_stack.cli.output import (
     replace_closed_streams,
     wait_for_readers,
 )
-from nornir_stack.cli.parser import build
 from nornir_stack.errors import InventoryError, NornirStackError, UsageError
 from nornir_stack.execution.signals import handled_signals
 from nornir_stack.redaction.masking import redact, redact_line
 
-if TYPE_CHECKING:
-    from argparse import ArgumentParser, Namespace
-    from collections.abc import Iterable, Sequence
-    from types import FrameType
-
 _INTERRUPTED = 130
-_MODULES = {"check": "run", "init": "init.command", "list": "list_command"}
+_MODULES = {
+    "check": "run.command",
+    "explain": "run.explain",
+    "init": "init.command",
+    "inventory": "inventory.command",
+    "list": "list_command",
+    "run": "run.command",
+}
 _WITH_PARAMETERS = {"run", "check", "explain"}
 # Options of Ansible and pyinfra.
 _FOREIGN_OPTIONS = {

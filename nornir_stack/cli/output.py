@@ -1,20 +1,15 @@
 """Write to stdout, stderr and files."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nornir_stack.errors import LockedError, UsageError
 lazy from nornir_stack.redaction.masking import redact
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 PRIVATE = 0o600  # of reports, which show the configuration of hosts
 

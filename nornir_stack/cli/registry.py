@@ -1,26 +1,21 @@
 """Find chains and tasks by name: the domains of `nornir_stack.tasks`, the entry points of other packages, or `module:function`."""
 
-from __future__ import annotations
-
 import ast
 import importlib
 import inspect
 import sys
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack import tasks
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
 from nornir_stack.signatures import signature_of
 from nornir_stack.text import did_you_mean
-lazy from nornir_stack.cli.arguments import parameters
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
 
 # entry point group: kind of its functions
 GROUPS = {"nornir_stack.chains": "chain", "nornir_stack.operations": "task"}
@@ -125,19 +120,6 @@ def find(name: str) -> Entry:
 def summary(function: Callable[..., Any]) -> str:
     """Get the first line of the docstring."""
     return (inspect.getdoc(function) or "").partition("\n")[0]
-
-
-def python_lines(entry: Entry) -> tuple[str, str]:
-    """Return the import and the call that run a chain or task from Python. Required parameters have the value `...`."""
-    if entry.domain:
-        module, function = tasks.__name__, entry.name
-    else:
-        module, _, function = entry.target.partition(":")
-    statement = f"from {module} import {function.partition('.')[0]}"
-    required = [f"{parameter.name}=..." for parameter in parameters(entry.load()) if parameter.required]
-    if entry.kind == "task":
-        return statement, f"nr.run({', '.join([function, *required])})"
-    return statement, f"{function}({', '.join(required)}).run(nr)"
 
 
 def search_current_folder() -> None:

@@ -1,9 +1,7 @@
 """The command `report`: show the reports of past runs."""
 
-from __future__ import annotations
-
+from argparse import Namespace
 from pathlib import Path
-from typing import TYPE_CHECKING
 lazy import sys
 
 from nornir_stack.cli.output import PRIVATE, create_folder, print_line, write_changed_file, write_file
@@ -19,9 +17,6 @@ lazy from nornir_stack.reports.report import print_report
 lazy from nornir_stack.reports.summary import summary_line
 lazy from nornir_stack.reports.terminal import format_start_time
 lazy from nornir_stack.results.events import Event
-
-if TYPE_CHECKING:
-    from argparse import Namespace
 
 
 def command(args: Namespace) -> int:

@@ -1,24 +1,22 @@
 """The command `schedule`: install, show, remove and run the scheduled jobs of an inventory."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import shlex
 import shutil
 import subprocess
 import threading
-from collections.abc import Mapping
+from argparse import Namespace
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from signal import SIGKILL, SIGTERM
-from typing import TYPE_CHECKING
 
 from nornir_stack.cli.common import require_inventory
 from nornir_stack.cli.output import print_line
-from nornir_stack.cli.quiet import Outcome, program_path, run_once
+from nornir_stack.cli.run.quiet import Outcome, program_path, run_once
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
 from nornir_stack.inventory.common_keys import schedule_settings
@@ -26,7 +24,7 @@ from nornir_stack.notifications.incident_files import job_lock, open_incidents
 from nornir_stack.notifications.mail_and_chat import ping
 from nornir_stack.notifications.problems import Problems
 from nornir_stack.notifications.when_to_send import add_to_outage, alert, deliver, has_new_problems, only_repeats
-from nornir_stack.scheduler.jobs import fitting_jobs
+from nornir_stack.scheduler.jobs import Job, Step, fitting_jobs
 from nornir_stack.scheduler.systemd_and_cron import (
     CRONTABS,
     UNITS,
@@ -41,13 +39,7 @@ from nornir_stack.scheduler.systemd_and_cron import (
     unit_name,
 )
 from nornir_stack.text import did_you_mean, format_duration
-lazy from nornir_stack.cli.parser import build
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
-    from nornir_stack.scheduler.jobs import Job, Step
+lazy from nornir_stack.cli.options.parser import build
 
 _BOOTED = Path("/run/systemd/system")  # sd_booted(3)
 _CRON_PATH = "/usr/sbin:/usr/bin:/sbin"

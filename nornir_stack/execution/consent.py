@@ -1,22 +1,16 @@
 """Let a run make only the changes that its dry run has shown, or that the operator allows later. This is `--ask`."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter
+from collections.abc import Callable
 from enum import Enum
-from typing import TYPE_CHECKING
 
+from nornir_stack.changes.deadlines import Deadline
+from nornir_stack.changes.log import Change
+from nornir_stack.changes.run_state import RunState
 from nornir_stack.errors import CancelledError, RefusedError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir_stack.changes.deadlines import Deadline
-    from nornir_stack.changes.log import Change
-    from nornir_stack.changes.run_state import RunState
-    from nornir_stack.results.events import Emitter
+from nornir_stack.results.events import Emitter
 
 _POLL_INTERVAL = 0.1
 _MARGIN = 2.0  # seconds by which a waiting host postpones its deadline in advance, so that it cannot pass between two polls

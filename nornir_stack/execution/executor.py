@@ -1,11 +1,11 @@
 """Run a chain on an inventory, from the lock to the report."""
 
-from __future__ import annotations
-
 import time
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+
+from nornir.core import Nornir
 
 from nornir_stack.changes.run_state import Answers, RunState
 from nornir_stack.connections.passwords import hide_inventory_passwords
@@ -13,6 +13,7 @@ from nornir_stack.errors import LockedError, NornirStackError, UsageError
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_parts import ChainData, Stage, batches
 from nornir_stack.execution.chain_run import ChoosesSteps, run_chain
+from nornir_stack.execution.consent import Consent
 from nornir_stack.execution.history import new_run
 from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.host_tasks import format_error
@@ -21,18 +22,10 @@ from nornir_stack.execution.requirements import require_installed
 from nornir_stack.execution.run_context import RunContext
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
 from nornir_stack.reports.report import Interrupted, Report
-from nornir_stack.results.events import Emitter
+from nornir_stack.results.events import Emitter, Listener
 from nornir_stack.results.report_data import unreached_hosts
 from nornir_stack.selection.selectors import Selector, parse_selection
 from nornir_stack.selection.unfiltered import filter_of, unfiltered
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from nornir.core import Nornir
-
-    from nornir_stack.execution.consent import Consent
-    from nornir_stack.results.events import Listener
 
 
 def execute(

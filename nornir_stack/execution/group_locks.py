@@ -1,21 +1,16 @@
 """The locks on this machine that keep two runs from changing different hosts which depend on each other."""
 
-from __future__ import annotations
-
 import threading
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack
-from typing import TYPE_CHECKING
+
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack.entry_points import entry_points
 from nornir_stack.execution.guards import GROUP
 from nornir_stack.execution.locks import inventory_lock
 from nornir_stack.selection.peers import ALWAYS_PEERS, HYPERVISOR, clusters_of, peer_groups
 from nornir_stack.selection.selectors import has_shell
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
-
-    from nornir.core.inventory import Host, Inventory
 
 # The parts of a cloud or a database share guards and APIs, so all of them have one lock. It has no group name.
 _SITE = ""

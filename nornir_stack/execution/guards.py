@@ -5,22 +5,16 @@ in setup.cfg: `db = mypackage.checks:guard`. A guard takes the names of the host
 Each `Cluster` of the program has a guard too.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack.entry_points import entry_points
-from nornir_stack.selection.peers import HYPERVISOR, clusters_of
+from nornir_stack.execution.chain_parts import Check
+from nornir_stack.selection.peers import HYPERVISOR, GuardedCluster, clusters_of
 from nornir_stack.settings import data_layers
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from nornir.core.inventory import Host, Inventory
-
-    from nornir_stack.execution.chain_parts import Check
-    from nornir_stack.selection.peers import GuardedCluster
 
 GROUP = "nornir_stack.guards"
 

@@ -1,7 +1,5 @@
 """The history of runs on disk, for people and audits. No run reads it to decide something."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets
@@ -9,11 +7,12 @@ import shutil
 import threading
 import time
 import weakref
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pydantic_core import to_jsonable_python
 
@@ -21,12 +20,8 @@ from nornir_stack.errors import UsageError
 from nornir_stack.paths import state_folder
 from nornir_stack.reports.report import Report
 from nornir_stack.reports.summary import plain_summary_line
+from nornir_stack.results.events import Event
 from nornir_stack.stored_formats import StoredFormat
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from nornir_stack.results.events import Event
 
 MAX_RUNS = 500  # and as many dry runs, and as many runs of each scheduled job
 _CHAIN_BYTES = 100  # the name of a folder has at most 255 bytes, with the time and the job

@@ -1,16 +1,16 @@
 """Run the tasks of a stage on one host, with retries, and report them."""
 
-from __future__ import annotations
-
 import sysconfig
 import time
 import traceback
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir.core.exceptions import NornirSubTaskError
 from nornir.core.task import Result as NornirResult
+from nornir.core.task import Task
 
 from nornir_stack.changes.deadlines import deadline_of, set_deadline
 from nornir_stack.changes.log import Change, ChangeLog, change_log_of, join_diffs, start_change_log
@@ -26,21 +26,14 @@ from nornir_stack.errors import (
     UnwatchedError,
     UsageError,
 )
-from nornir_stack.execution.chain_parts import ChainData, Stage
+from nornir_stack.execution.chain_parts import BoundTask, ChainData, Stage
 from nornir_stack.execution.placement import THIS_MACHINE, Placement
 from nornir_stack.node.transfer_progress import ON_PROGRESS
 from nornir_stack.redaction.masking import redact
+from nornir_stack.results.events import Emitter
 from nornir_stack.results.report_data import Attempt, HostReport, TaskReport
 from nornir_stack.results.status import Status, worst_status
 from nornir_stack.results.task_result import Result, function_name
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-
-    from nornir.core.task import Task
-
-    from nornir_stack.execution.chain_parts import BoundTask
-    from nornir_stack.results.events import Emitter
 
 _MAX_PAUSE = 8.0
 _ONLY_CHAINS_INCLUDE = "A task cannot run a chain or a stage. Write a chain function, and call run.include()."

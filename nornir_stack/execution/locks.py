@@ -1,29 +1,24 @@
 """Locks: one run at a time on a host, and one run of an inventory or group on this machine."""
 
-from __future__ import annotations
-
 import fcntl
 import getpass
 import hashlib
 import os
 import socket
 import time
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, TextIO
+from pathlib import Path
+from typing import TextIO
+
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack.connections import acquire_lock, release_lock
 from nornir_stack.errors import CancelledError, LockedError, NornirStackError
 from nornir_stack.paths import state_folder
 from nornir_stack.selection.selectors import has_shell
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from pathlib import Path
-
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host, Inventory
-
 
 # On tmpfs, so a reboot deletes it together with every holder.
 HOST_LOCK = "/run/lock/nornir-stack"

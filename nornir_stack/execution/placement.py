@@ -1,22 +1,17 @@
 """Where the tasks of a host run, and with them its connections and its lock."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from nornir.core import Nornir
+from nornir.core.configuration import Config
 from nornir.core.exceptions import PluginNotRegistered
+from nornir.core.inventory import Host
+from nornir.core.task import Task
 
 from nornir_stack.execution import locks
 from nornir_stack.node import unfinished_writes
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from nornir.core import Nornir
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
 
 
 class Placement:

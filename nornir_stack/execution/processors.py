@@ -1,17 +1,11 @@
 """Call the Nornir processors of the user during a run. One that raises is removed, with a warning."""
 
-from __future__ import annotations
+from collections.abc import Callable, Collection
+from typing import Any
 
-from typing import TYPE_CHECKING, Any
-
-from nornir.core.processor import Processors
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
-
-    from nornir.core.inventory import Host
-    from nornir.core.processor import Processor
-    from nornir.core.task import AggregatedResult, MultiResult, Task
+from nornir.core.inventory import Host
+from nornir.core.processor import Processor, Processors
+from nornir.core.task import AggregatedResult, MultiResult, Task
 
 
 class _IsolatedProcessor:

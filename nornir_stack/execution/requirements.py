@@ -1,20 +1,15 @@
 """Find out before the first change whether this machine has the Python packages and programs that a chain needs."""
 
-from __future__ import annotations
-
 import shutil
+from collections.abc import Iterator
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from nornir.core.inventory import Inventory
+
+from nornir_stack.connections.client import Client
 from nornir_stack.errors import UsageError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.connections.client import Client
-    from nornir_stack.execution.chain_parts import ChainData
+from nornir_stack.execution.chain_parts import ChainData
 
 
 def require_installed(chain: ChainData, inventory: Inventory) -> None:

@@ -1,13 +1,15 @@
 """The Nornir runner `stack`, with which `nr.run` keeps the promises of a chain."""
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir.core import Nornir
 from nornir.core.exceptions import NornirSubTaskError
+from nornir.core.inventory import Host
+from nornir.core.task import AggregatedResult, Task
+from nornir.core.task import Result as NornirResult
 from nornir.plugins.runners import ThreadedRunner
 
 from nornir_stack.arguments import check_texts
@@ -33,13 +35,6 @@ from nornir_stack.results.report_data import HostReport, StageReport
 from nornir_stack.results.status import Status
 from nornir_stack.results.task_result import Result
 from nornir_stack.selection.unfiltered import unfiltered
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir.core.inventory import Host
-    from nornir.core.task import AggregatedResult, Task
-    from nornir.core.task import Result as NornirResult
 
 
 class StackRunner:

@@ -1,20 +1,15 @@
 """Handle Ctrl-C, SIGTERM and SIGHUP during a run. The first one stops new steps, the second one aborts running steps."""
 
-from __future__ import annotations
-
 import queue
 import signal
 import sys
 import threading
-from typing import TYPE_CHECKING, Any
+from types import FrameType, TracebackType
+from typing import Any
 
+lazy from nornir_stack.changes.run_state import RunState
 lazy from nornir_stack.reports.report import Interrupted
-
-if TYPE_CHECKING:
-    from types import FrameType, TracebackType
-
-    from nornir_stack.changes.run_state import RunState
-    from nornir_stack.results.events import Emitter
+lazy from nornir_stack.results.events import Emitter
 
 _EXIT_CODE = 130  # as shells report SIGINT
 

@@ -1,12 +1,7 @@
 """Limit the hosts that work at the same time. A host that does not answer does not count."""
 
-from __future__ import annotations
-
 import threading
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from collections.abc import Callable
 
 
 class Slots:

@@ -1,10 +1,11 @@
 """Make `task.run(TASK, dry_run=True)` a dry run of that subtask and of all below it, as `nr.run(TASK, dry_run=True)` is."""
 
-from __future__ import annotations
+from collections.abc import Callable
+from typing import Any
 
-from typing import TYPE_CHECKING, Any
-
+from nornir.core.inventory import Host
 from nornir.core.processor import Processors
+from nornir.core.task import MultiResult, Task
 
 from nornir_stack.changes.deadlines import deadline_of
 from nornir_stack.changes.log import start_change_log
@@ -13,12 +14,6 @@ from nornir_stack.changes.watching import FORBIDS_CHANGES
 from nornir_stack.errors import DryRunUnknownError
 from nornir_stack.execution.host_tasks import count_changes, innermost_error, list_results, mark_as_unknown
 from nornir_stack.signatures import signature_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir.core.inventory import Host
-    from nornir.core.task import MultiResult, Task
 
 
 class DrySubtasks(Processors):

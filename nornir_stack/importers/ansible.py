@@ -3,14 +3,13 @@
 Ansible itself reads the files. So ranges, group_vars, vaults, folders and plugins have their usual meaning.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess
 from collections import defaultdict
+from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.roles import EVERYONE, known_roles
@@ -18,9 +17,6 @@ from nornir_stack.inventory.writer import InventoryData, format_yaml, to_host_na
 from nornir_stack.redaction.masking import redact_lines
 from nornir_stack.text import join_words
 from nornir_stack.values import parse_port
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
 
 # The later name wins, as in Ansible's ssh plugin.
 _LOGIN = {

@@ -1,25 +1,20 @@
 """Write an inventory of a running Galera cluster."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from nornir.core.task import Task
 
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.host_runner import survey
 from nornir_stack.importers.temporary import open_temporary
 from nornir_stack.inventory.writer import InventoryData, to_host_names
+from nornir_stack.results.task_result import Result
 from nornir_stack.selection.selectors import all_hosts, role
 from nornir_stack.settings import merge_data
 from nornir_stack.tasks.galera.adopt import missing_settings, read_running_config, split_shared
 from nornir_stack.tasks.galera.setup.discover import ClusterServer, cluster_server
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from nornir.core.task import Task
-
-    from nornir_stack.results.task_result import Result
 
 _ROUNDS = 3  # a setting can change the defaults of others
 _NOTE = (

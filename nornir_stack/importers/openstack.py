@@ -1,15 +1,11 @@
 """Write an inventory of the hosts of a running OpenStack cloud."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.inventory.writer import InventoryData, to_host_names
 from nornir_stack.tasks.openstack.nova.describe import CloudHost, list_cloud_hosts, list_flavors
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 
 def read_cloud(cloud: str) -> InventoryData:

@@ -1,20 +1,14 @@
 """Connect to the hosts of an inventory that is not written yet."""
 
-from __future__ import annotations
-
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
+
+from nornir.core import Nornir
 
 from nornir_stack.inventory import load
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir.core import Nornir
-
-    from nornir_stack.inventory.writer import InventoryData
+from nornir_stack.inventory.writer import InventoryData
 
 
 @contextmanager

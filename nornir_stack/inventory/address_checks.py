@@ -1,27 +1,19 @@
 """Check addresses: each is in its network, and only one host has it."""
 
-from __future__ import annotations
-
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
-from typing import TYPE_CHECKING
 
-from nornir_stack.inventory.roles import has_role
+from nornir.core.inventory import Host
+
+from nornir_stack.inventory.checks import SettingsByHost
+from nornir_stack.inventory.networks import Network
+from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.roles import Roles, has_role
 from nornir_stack.selection.selectors import role
 from nornir_stack.settings import AddressClaim, join_path
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import as_address
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir.core.inventory import Host
-
-    from nornir_stack.inventory.checks import SettingsByHost
-    from nornir_stack.inventory.networks import Network
-    from nornir_stack.inventory.problems import ProblemList
-    from nornir_stack.inventory.roles import Roles
 
 _GATEWAYS = role("router") | role("network") | role("hypervisor")  # hosts that can be the gateway of a network
 _HOSTNAME = ("hostname",)

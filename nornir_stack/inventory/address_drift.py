@@ -1,17 +1,12 @@
 """Compare the address plan with the addresses that hosts have."""
 
-from __future__ import annotations
-
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
 
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-    from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
+from nornir_stack.inventory.address_plan import AddressOwner, NetworkPlan
 
-    from nornir_stack.inventory.address_plan import AddressOwner, NetworkPlan
-
-    type Interfaces = Mapping[str, Sequence[IPv4Interface | IPv6Interface]]  # by the name of the device
+type Interfaces = Mapping[str, Sequence[IPv4Interface | IPv6Interface]]  # by the name of the device
 
 
 @dataclass(frozen=True)

@@ -1,18 +1,11 @@
 """Plan the addresses of networks: who uses which address, what is free, and which public addresses instances cannot use."""
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
-from nornir_stack.inventory.networks import reserved_addresses
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-    from ipaddress import IPv4Address, IPv6Address
-
-    from nornir_stack.inventory.networks import Network, Pool
+from nornir_stack.inventory.networks import Network, Pool, reserved_addresses
 
 
 @dataclass(frozen=True)

@@ -1,29 +1,21 @@
 """Check names of hosts and groups, and the settings of each host."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from nornir.core.inventory import Group, Host
 
 from nornir_stack import validation as schema
 from nornir_stack.connections import login_parameters
 from nornir_stack.inventory.common_keys import OWN_KEYS
-from nornir_stack.inventory.roles import EVERYONE, classes_of, has_role
-from nornir_stack.settings import validate_settings
+from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.roles import EVERYONE, Roles, classes_of, has_role
+from nornir_stack.inventory.yaml_source import Source
+from nornir_stack.settings import Settings, validate_settings
 from nornir_stack.values import DNS_NAME
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from nornir.core.inventory import Group, Host
-
-    from nornir_stack.inventory.problems import ProblemList
-    from nornir_stack.inventory.roles import Roles
-    from nornir_stack.inventory.yaml_source import Source
-    from nornir_stack.settings import Settings
-
 
 _WITH_PORT = re.compile(r"(?P<host>[\w.-]+|\[.+\]):(?P<port>\d+)")
 _HOST = re.compile(DNS_NAME)  # the name becomes the host's hostname

@@ -1,15 +1,10 @@
 """Draw the networks of an inventory as a Mermaid diagram. Markdown viewers and notebooks render it."""
 
-from __future__ import annotations
-
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from html import escape
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
-
-    from nornir_stack.inventory.address_drift import AddressProblem
-    from nornir_stack.inventory.address_plan import AddressOwner, NetworkPlan
+from nornir_stack.inventory.address_drift import AddressProblem
+from nornir_stack.inventory.address_plan import AddressOwner, NetworkPlan
 
 _RED = "stroke:#c00,color:#c00"
 

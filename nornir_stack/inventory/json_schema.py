@@ -1,12 +1,11 @@
 """Describe the inventory files as a JSON schema, with which editors complete and check them."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re
+from collections.abc import Iterator, Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any, get_type_hints
+from typing import Any, get_type_hints
 
 from docstring_parser import DocstringStyle, parse
 from pydantic import BaseModel, ConfigDict, create_model
@@ -17,10 +16,6 @@ from nornir_stack.inventory.connection_options import EXTRAS
 from nornir_stack.inventory.hosts_and_groups import ConnectionEntry, DefaultsEntry, Entry
 from nornir_stack.inventory.networks import Network
 from nornir_stack.inventory.roles import EVERYONE, known_roles
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
 
 SCHEMA_FILE = ".schema.json"  # in the folder of the inventory. The first line of each YAML file names it
 _DIALECT = "https://json-schema.org/draft/2020-12/schema"

@@ -1,17 +1,16 @@
 """Load an inventory from a folder with Nornir's three files, or by Nornir's config.yaml. Report all errors together."""
 
-from __future__ import annotations
-
 import gc
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nornir.core import Nornir
 from nornir.core.configuration import Config, InventoryConfig, LoggingConfig, RunnerConfig
 from nornir.core.inventory import Defaults, Groups, Hosts, Inventory
+from nornir.core.plugins.runners import RunnerPlugin
 from nornir.core.state import GlobalState
 
 from nornir_stack.connections.passwords import hide_inventory_passwords
@@ -42,11 +41,6 @@ from nornir_stack.inventory.unused_roles import check_unused_roles
 from nornir_stack.inventory.yaml_source import Problem
 lazy from nornir_stack.execution.dask.runner import DaskRunner
 lazy from nornir_stack.execution.runner import StackRunner
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from nornir.core.plugins.runners import RunnerPlugin
 
 
 def load(path: str | Path = "inventory", *, roles: ExtraSettings | None = None) -> LoadedInventory:

@@ -1,19 +1,20 @@
 """Read Nornir's config.yaml, and use the plugins that it names: inventory, transform function and runner."""
 
-from __future__ import annotations
-
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir.core.configuration import Config
+from nornir.core.inventory import Defaults, Host, Inventory
 from nornir.core.plugins.inventory import (
     INVENTORY_PLUGIN_PATH,
     TRANSFORM_FUNCTION_PLUGIN_PATH,
     InventoryPluginRegister,
     TransformFunctionRegister,
 )
-from nornir.core.plugins.runners import RUNNERS_PLUGIN_PATH, RunnersPluginRegister
+from nornir.core.plugins.register import PluginRegister
+from nornir.core.plugins.runners import RUNNERS_PLUGIN_PATH, RunnerPlugin, RunnersPluginRegister
 
 from nornir_stack.connections.passwords import hide_inventory_passwords, hide_passwords, reveal_secrets
 from nornir_stack.entry_points import entry_points
@@ -21,13 +22,6 @@ from nornir_stack.errors import InventoryError
 from nornir_stack.inventory.hosts_and_groups import FILE_NAMES, DataKeys, Sources, read_sources
 from nornir_stack.inventory.yaml_source import Problem, Source, read_source
 from nornir_stack.redaction.masking import redact
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from nornir.core.inventory import Defaults, Host, Inventory
-    from nornir.core.plugins.register import PluginRegister
-    from nornir.core.plugins.runners import RunnerPlugin
 
 _SECTIONS = ("core", "inventory", "logging", "runner", "ssh", "user_defined")
 _FILE_OPTIONS = dict(zip(("host_file", "group_file", "defaults_file"), FILE_NAMES, strict=True))  # of SimpleInventory

@@ -1,18 +1,12 @@
 """The Nornir inventory plugin `StackInventory`, for InitNornir."""
 
-from __future__ import annotations
+from pathlib import Path
 
-from typing import TYPE_CHECKING
+from nornir.core.inventory import Inventory
 
 from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 from nornir_stack.inventory.loader import load
-
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.inventory.roles import ExtraSettings
+from nornir_stack.inventory.roles import ExtraSettings
 
 
 class StackInventory:

@@ -1,22 +1,14 @@
 """Find secrets in plain text anywhere in an inventory, also where no setting expects a secret."""
 
-from __future__ import annotations
-
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack.inventory.problems import ProblemList
-from nornir_stack.inventory.yaml_source import Problem
+from nornir_stack.inventory.yaml_source import Problem, Source
 from nornir_stack.redaction.masking import PRIVATE_KEY_MARKER, is_harmless_value
-from nornir_stack.validation import PLAIN_SECRET
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.inventory.yaml_source import Source
-    from nornir_stack.validation import DataPath
+from nornir_stack.validation import PLAIN_SECRET, DataPath
 
 # Narrower than the rule that hides values in diffs, because a false warning would come back at each check.
 _SECRET_KEY = re.compile(

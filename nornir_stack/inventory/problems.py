@@ -1,20 +1,14 @@
 """Collect errors and warnings of checks with their file and line."""
 
-from __future__ import annotations
-
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
+from nornir.core.inventory import Host, Inventory
+
+from nornir_stack.inventory.hosts_and_groups import Sources
 from nornir_stack.inventory.yaml_source import Problem, Source
 from nornir_stack.settings import join_path
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir.core.inventory import Host, Inventory
-
-    from nornir_stack.inventory.hosts_and_groups import Sources
-    from nornir_stack.validation import DataPath
+from nornir_stack.validation import DataPath
 
 
 @dataclass

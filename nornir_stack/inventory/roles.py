@@ -4,26 +4,18 @@ Packages declare them as entry points of the group `nornir_stack.roles`, in setu
 a second class of the role `db.backup = mypackage.settings:Backup`. The role `everyone` means all hosts.
 """
 
-from __future__ import annotations
-
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
+from importlib.metadata import EntryPoint
 from ipaddress import IPv4Address, IPv6Address
-from typing import TYPE_CHECKING
 
-from nornir.core.inventory import ConnectionOptions
+from nornir.core.inventory import ConnectionOptions, Host, Inventory
 
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import InventoryError
 from nornir_stack.selection.selectors import ROLE_ENTRY_POINTS
 from nornir_stack.settings import AddressClaim, Settings, settings_of, validate_settings
 from nornir_stack.values import as_address
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from importlib.metadata import EntryPoint
-
-    from nornir.core.inventory import Host, Inventory
 
 EVERYONE = "everyone"
 ExtraSettings = Mapping[str, type[Settings] | Sequence[type[Settings]]]

@@ -1,25 +1,19 @@
 """Collect the routes that the settings of an inventory declare."""
 
-from __future__ import annotations
-
+from collections.abc import Iterator, Sequence
 from graphlib import CycleError, TopologicalSorter
-from typing import TYPE_CHECKING
+
+from nornir.core.inventory import Inventory
 
 from nornir_stack.connections import login_parameters
 from nornir_stack.connections.routes import RoutedDefaults, choose_jump_hosts, declared_jump_host
+from nornir_stack.inventory.checks import SettingsByHost
+from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import declared_names
 from nornir_stack.selection.selectors import has_shell
+from nornir_stack.settings import Route
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import as_address
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.inventory.checks import SettingsByHost
-    from nornir_stack.inventory.problems import ProblemList
-    from nornir_stack.settings import Route
 
 
 def add_routes(problems: ProblemList, settings: SettingsByHost) -> None:

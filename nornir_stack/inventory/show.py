@@ -1,26 +1,22 @@
 """List the hosts of an inventory with address and settings, without secrets."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from nornir.core.inventory import Host
 
 from nornir_stack.connections import login_parameters
 from nornir_stack.connections.routes import jump_hosts_of
 from nornir_stack.inventory.address_plan import AddressOwner
 from nornir_stack.inventory.common_keys import data_keys
+from nornir_stack.inventory.loader import LoadedInventory
 from nornir_stack.inventory.roles import classes_of
 from nornir_stack.redaction.masking import MASK, redact, redact_lines
 from nornir_stack.secret import Secret
 from nornir_stack.settings import join_path, settings_of
 from nornir_stack.values import as_address
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Host
-
-    from nornir_stack.inventory.loader import LoadedInventory
 
 # Wider than the rule of `inventory check`, because a needless mask does no harm.
 _SECRET_KEY = re.compile(r"pass|pwd?$|secret|token|keys?$|psk|credential|community", re.IGNORECASE)

@@ -1,28 +1,22 @@
 """Write inventory files from plain data."""
 
-from __future__ import annotations
-
 import dataclasses
 import io
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ruamel.yaml import YAML
 from ruamel.yaml.comments import CommentedSeq
+from ruamel.yaml.nodes import ScalarNode
+from ruamel.yaml.representer import RoundTripRepresenter
 
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.json_schema import SCHEMA_FILE
 from nornir_stack.secret import Secret
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from ruamel.yaml.nodes import ScalarNode
-    from ruamel.yaml.representer import RoundTripRepresenter
 
 
 @dataclass(frozen=True, kw_only=True)

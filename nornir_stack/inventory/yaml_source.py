@@ -4,15 +4,15 @@ This module reads the nodes of ruamel.yaml instead of its data, because ruamel.y
 `!secret env:NAME`, `!secret file:PATH` and `!secret cmd:COMMAND` become `Secret` objects.
 """
 
-from __future__ import annotations
-
 import re
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, cast
+from pathlib import Path
+from typing import Any, cast
 
 from ruamel.yaml import YAML
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
-from ruamel.yaml.nodes import MappingNode, ScalarNode, SequenceNode
+from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 from ruamel.yaml.resolver import VersionedResolver
 
 from nornir_stack.errors import LaterFormatError, SecretError
@@ -22,15 +22,8 @@ from nornir_stack.redaction.masking import MASK, is_secret_key
 from nornir_stack.secret import Secret
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size
+from nornir_stack.validation import DataPath
 from nornir_stack.values import as_written
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-    from pathlib import Path
-
-    from ruamel.yaml.nodes import Node
-
-    from nornir_stack.validation import DataPath
 
 _MERGE = "tag:yaml.org,2002:merge"
 _CORE = "tag:yaml.org,2002:"

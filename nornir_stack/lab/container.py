@@ -1,7 +1,5 @@
 """One host as a systemd-nspawn container: its disk, an overlay over a cached image; its processes; its NICs."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import shlex
@@ -14,15 +12,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nornir_stack.lab import host_system
 from nornir_stack.lab.host_system import LabError, run, wait_for
 from nornir_stack.lab.keys import write_host_files
-from nornir_stack.lab.spec import OWN_SEGMENT
-
-if TYPE_CHECKING:
-    from nornir_stack.lab.spec import HostSpec, LabSpec
+from nornir_stack.lab.spec import OWN_SEGMENT, HostSpec, LabSpec
 
 _POWEROFF = signal.SIGRTMIN + 4  # systemd(1): power off
 _BOOT_SECONDS, _STOP_SECONDS = 60.0, 60.0

@@ -1,11 +1,6 @@
 """Build the files of a Debian system from its packages."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
+from collections.abc import Sequence
 
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 # With these options in --dpkgopt, mmdebstrap would start a Python program to filter each essential package.

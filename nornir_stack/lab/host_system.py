@@ -1,7 +1,5 @@
 """What the lab needs of this machine: programs, mounts, control groups and processes."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re
@@ -9,15 +7,12 @@ import shutil
 import signal
 import subprocess
 import time
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nornir_stack.errors import NornirStackError, UsageError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
 
 PACKAGES = {
     "mmdebstrap": "mmdebstrap",

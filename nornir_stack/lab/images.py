@@ -1,23 +1,18 @@
 """Images of hosts and the package mirror. They are built once from Debian's packages, and cached."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os
 import shutil
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nornir_stack.errors import UsageError
 from nornir_stack.lab import debian_files
 from nornir_stack.lab.host_system import LabError, remove, run, unmount
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    OnProgress = Callable[[str], None]
+OnProgress = Callable[[str], None]
 
 RECIPE = "7"  # change this whenever the code below builds something else
 BASE_PACKAGES = (

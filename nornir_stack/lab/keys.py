@@ -1,18 +1,13 @@
 """Keys, names and addresses of the hosts. The lab writes known_hosts, so ssh checks host keys from the start."""
 
-from __future__ import annotations
-
 import secrets
 import shlex
 import uuid
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 import asyncssh
 
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    from nornir_stack.lab.spec import HostSpec, LabSpec
+from nornir_stack.lab.spec import HostSpec, LabSpec
 
 _BYTES = 24
 

@@ -1,31 +1,22 @@
 """A lab: boot hosts on this machine, simulate faults, save and load it, and remove all of it."""
 
-from __future__ import annotations
-
 import fcntl
 import os
+import subprocess
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nornir_stack.errors import UsageError
 from nornir_stack.lab import host_system
 from nornir_stack.lab.container import Container
 from nornir_stack.lab.host_system import LabError, run
-from nornir_stack.lab.images import build_image, build_mirror, clear_cache
+from nornir_stack.lab.images import OnProgress, build_image, build_mirror, clear_cache
 from nornir_stack.lab.keys import write_keys
 from nornir_stack.lab.saves import Save
-from nornir_stack.lab.spec import HostSpec
-
-if TYPE_CHECKING:
-    import subprocess
-    from collections.abc import Callable, Iterator, Sequence
-
-    from nornir_stack.lab.spec import LabSpec
-
-    OnProgress = Callable[[str], None]
+from nornir_stack.lab.spec import HostSpec, LabSpec
 
 
 @dataclass(frozen=True)

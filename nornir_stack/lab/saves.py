@@ -1,29 +1,23 @@
 """Saved labs. A save is an archive of the lab's folder, and a manifest that says what its hosts depend on."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re
 import shutil
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pydantic import BaseModel
 
 from nornir_stack.errors import UsageError
 from nornir_stack.lab import archive, host_system
+from nornir_stack.lab.container import Container
 from nornir_stack.lab.host_system import LabError
 from nornir_stack.lab.images import cache_folder
+from nornir_stack.lab.spec import LabSpec
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from nornir_stack.lab.container import Container
-    from nornir_stack.lab.spec import LabSpec
 
 _FORMAT = StoredFormat("the save of a lab")
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9._-]{0,63}")

@@ -1,24 +1,19 @@
 """The description of a lab, and how it follows from an inventory."""
 
-from __future__ import annotations
-
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from ipaddress import IPv4Interface, IPv4Network
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.networks import read_networks
 from nornir_stack.paths import state_folder
 from nornir_stack.secret import Secret
 from nornir_stack.values import as_address
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir.core.inventory import Host, Inventory
 
 # The packages in the lab's mirror, apart from their dependencies: all that our tasks may install.
 MIRRORED_PACKAGES = (

@@ -3,25 +3,19 @@
 The settings are `schedule` in defaults.yaml. URLs have tokens and passwords, so they are secrets, and no error shows them.
 """
 
-from __future__ import annotations
-
 import logging
 import shutil
 import subprocess
 import urllib.error
 import urllib.request
+from collections.abc import Callable, Sequence
 from email.message import EmailMessage
 from http.client import HTTPException
-from typing import TYPE_CHECKING
 
 from nornir_stack.errors import NornirStackError, SecretError, UsageError
+from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.redaction.masking import redact
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from nornir_stack.inventory.common_keys import ScheduleData
-    from nornir_stack.secret import Secret
+from nornir_stack.secret import Secret
 
 _SECONDS = 30
 _SENDMAIL = "/usr/sbin/sendmail"  # not in the PATH of users

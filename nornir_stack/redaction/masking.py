@@ -1,16 +1,11 @@
 """Hide secrets, and escape control characters, in everything that people or files receive."""
 
-from __future__ import annotations
-
 import re
 import threading
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Self
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any, Self
 
 from nornir_stack.redaction.spellings import MIN_LENGTH, is_weak, list_encodings, list_escapes
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
 
 MASK = "********"
 _LEADING_KEYWORD = r"(?i:pass(word|wd|phrase)?|secret|token)[ \t=:'\"]+"  # as in Redis's `requirepass WORD`

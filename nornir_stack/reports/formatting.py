@@ -1,19 +1,14 @@
 """Texts, symbols and colors of statuses and times, the same in the progress display and in reports."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 lazy from rich.text import Text
 
 from nornir_stack.redaction.masking import MASK
 from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration, format_size
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 ABORTING = "Aborting the running steps."
 

@@ -1,21 +1,15 @@
 """The changes of a run, each once for all hosts that have it. For a dry run, this is its plan."""
 
-from __future__ import annotations
-
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import groupby
-from typing import TYPE_CHECKING
 
 lazy from rich.text import Text
 
 from nornir_stack.reports.formatting import color_diff, on_hosts
+from nornir_stack.results.report_data import ReportData, StageReport, TaskReport
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.results.report_data import ReportData, StageReport, TaskReport
 
 _HOST = "HOST"
 _GAP = " ..."  # for lines of a diff that are left out

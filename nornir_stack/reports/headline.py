@@ -1,19 +1,12 @@
 """A run in one line: what is broken, and what still works."""
 
-from __future__ import annotations
-
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.results.report_data import unreached_hosts
+from nornir_stack.results.report_data import ReportData, TaskReport, unreached_hosts
 from nornir_stack.results.status import Status
 from nornir_stack.text import join_words, shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.results.report_data import ReportData, TaskReport
 
 _INVENTORY = re.compile(r" (?:-i ?|--inventory[ =])(?:'[^']*'|\S+)")  # in a command line. Another command needs it, too
 _LIMIT = re.compile(r" --limit[ =](?:'[^']*'|\S+)")

@@ -1,21 +1,15 @@
 """The history as static pages: runs, hosts and failures that come back. They need no server."""
 
-from __future__ import annotations
-
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from nornir_stack.reports.formatting import status_symbol, status_text
 from nornir_stack.reports.headline import Failure, find_failures, headline
 from nornir_stack.reports.html import Cell, render_page, render_table, verdict
+from nornir_stack.results.report_data import ReportData
+from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration, format_time
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
-    from nornir_stack.results.report_data import ReportData
-    from nornir_stack.results.status import Status
 
 _PAGES = {"Runs": "index.html", "Hosts": "hosts.html", "Failures": "failures.html"}
 

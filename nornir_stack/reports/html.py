@@ -3,17 +3,17 @@
 Everything can be read without scripts. The page has a script that filters, and opens what a link names.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
+from nornir.core import Nornir
 
 from nornir_stack.reports.formatting import status_symbol, status_text
 from nornir_stack.reports.headline import advice, answer_of, headline, short_summary
@@ -22,15 +22,9 @@ from nornir_stack.reports.terminal import count_changes, format_start_time, sect
 from nornir_stack.reports.timeline import build_timeline
 from nornir_stack.reports.values import answer_table, cell_style, final_values, rows_by_field, split_table, value_fields
 from nornir_stack.results.plain_data import to_plain_data
+from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core import Nornir
-
-    from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 
 _TEMPLATES = Path(__file__).parent / "templates"
 _URGENT = frozenset({"Failed", "Unfinished", "Warnings"})

@@ -1,23 +1,17 @@
 """Shows a run in the output of a notebook cell: its progress, and at the end its report."""
 
-from __future__ import annotations
-
 import contextvars
 import threading
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack.reports.html import render_fragment
 from nornir_stack.reports.kernel import note_shown
 from nornir_stack.reports.partial import PartialReport
-from nornir_stack.reports.report import Interrupted
+from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.reports.summary import plain_summary_line
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir_stack.reports.report import Report
-    from nornir_stack.results.events import Event, Listener
+from nornir_stack.results.events import Event, Listener
 
 _PAUSE = 0.5  # seconds between two updates. A browser renders each one
 _MAX_PAUSE = 5.0  # seconds without an event after which the times are updated

@@ -1,17 +1,12 @@
 """The report of a run that goes on, built from its events."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
 from nornir_stack.reports.formatting import ABORTING, format_transfer
+from nornir_stack.results.events import Event
 from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 from nornir_stack.results.status import Status, worst_status
-
-if TYPE_CHECKING:
-    from nornir_stack.results.events import Event
 
 _STOPPING = "Stopping after the running steps. Interrupt the kernel again to abort them."
 

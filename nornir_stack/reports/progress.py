@@ -1,31 +1,23 @@
 """Shows a run while it goes on: a live display on a terminal, and plain lines elsewhere."""
 
-from __future__ import annotations
-
 import sys
 import threading
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
 
-from rich.console import Console
-from rich.progress import Progress, ProgressColumn, SpinnerColumn
+from rich.console import Console, RenderableType
+from rich.progress import Progress, ProgressColumn, SpinnerColumn, Task, TaskID
 from rich.table import Column
 from rich.text import Text
 
 from nornir_stack.reports.formatting import ABORTING, count_hosts, escape_unencodable, format_transfer, stage_status
 from nornir_stack.reports.kernel import notebook_shell
 from nornir_stack.reports.tree import Tree
+from nornir_stack.results.events import Event, Listener
 from nornir_stack.results.status import Status
 from nornir_stack.text import format_clock, format_duration
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
-    from rich.console import RenderableType
-    from rich.progress import Task, TaskID
-
-    from nornir_stack.results.events import Event, Listener
 
 STOPPING = "Stopping after the running steps. Press Ctrl-C again to abort them."
 _WAITING = "cyan"

@@ -1,9 +1,6 @@
 """The end of a run in a few lines. The first one is the answer: what the user now has, or what is wrong."""
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
 
 lazy from rich.text import Text
 
@@ -11,12 +8,9 @@ from nornir_stack.reports.formatting import count_statuses, format_hosts
 from nornir_stack.reports.grouped_changes import group_changes
 from nornir_stack.reports.headline import Failure, answer_of, find_failures, incomplete_hosts, list_tasks, next_step
 from nornir_stack.reports.values import answer_table, cell_style, final_values
-from nornir_stack.results.report_data import unreached_hosts
+from nornir_stack.results.report_data import ReportData, StageReport, unreached_hosts
 from nornir_stack.results.status import Status
 from nornir_stack.text import advised_chain, format_duration, shorten_list
-
-if TYPE_CHECKING:
-    from nornir_stack.results.report_data import ReportData, StageReport
 
 _MOST_CAUSES = 4
 _ADDRESS = re.compile(r"^\S+:\d+: ")  # with which the error of a connection begins

@@ -1,11 +1,9 @@
 """The report of a run as text, for a terminal, a file or a mail."""
 
-from __future__ import annotations
-
 import io
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
 
-from rich.console import Console, Group
+from rich.console import Console, Group, RenderableType
 from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
@@ -16,16 +14,9 @@ from nornir_stack.reports.headline import advice
 from nornir_stack.reports.summary import summary_line, summary_lines
 from nornir_stack.reports.tree import tree_lines
 from nornir_stack.reports.values import value_rows
-from nornir_stack.results.report_data import unreached_hosts
+from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport, unreached_hosts
 from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration, format_time
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from rich.console import RenderableType
-
-    from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 
 _FILE_WIDTH = 4000  # columns
 _SHORT_DIFF = 10  # lines. A longer diff is printed only for the first host that has it

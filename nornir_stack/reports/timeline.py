@@ -1,16 +1,10 @@
 """Who did what when: the tasks of a run as bars, with the moments at which hosts waited for each other."""
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
+from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 from nornir_stack.text import format_clock, format_duration
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 
 _NARROWEST_TEXT = 3.0  # percent. Narrower bars have their text only as a tooltip
 

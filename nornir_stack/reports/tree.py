@@ -1,19 +1,13 @@
 """The stages of a run that did something, as a tree. The progress and the report show the same lines."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
 
 from rich.text import Text
 
 from nornir_stack.reports.formatting import on_hosts, stage_status
+from nornir_stack.results.report_data import ReportData
 from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack.results.report_data import ReportData
 
 _INDENT = "  "
 

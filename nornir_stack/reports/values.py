@@ -1,17 +1,12 @@
 """The values that the last stage of a run returned, or the answers of a survey, as tables."""
 
-from __future__ import annotations
-
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir_stack.results.plain_data import to_plain_data
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from nornir_stack.results.report_data import ReportData
+from nornir_stack.results.report_data import ReportData
 
 _WIDEST_VALUE = 200
 _MOST_COLUMNS = 6

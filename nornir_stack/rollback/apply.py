@@ -1,15 +1,14 @@
 """Change the network of a host, and roll the change back unless the host can still be reached."""
 
-from __future__ import annotations
-
 import time
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.commands import Command, command, sh
+from nornir_stack.commands import Command, Output, command, sh
 from nornir_stack.connections import get_connection
 from nornir_stack.connections.command_log import send_logged
+from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.errors import (
     ConnectError,
     LockedError,
@@ -20,6 +19,8 @@ from nornir_stack.errors import (
     TimedOutError,
     UsageError,
 )
+from nornir_stack.node import Node
+from nornir_stack.node.commands import WatchedShell
 from nornir_stack.paths import ROLLBACK_FOLDER
 from nornir_stack.redaction.masking import redacted_end
 from nornir_stack.remote_files.diffs import write_diff
@@ -32,15 +33,7 @@ from nornir_stack.rollback.losses import find_losses
 from nornir_stack.rollback.snapshot import Snapshot, parse_snapshot
 from nornir_stack.secret import Secret, reveal
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from nornir_stack.commands import Output
-    from nornir_stack.connections.shell.connection import ShellConnection
-    from nornir_stack.node import Node
-    from nornir_stack.node.commands import WatchedShell
-
-    NetworkCheck = Callable[[Node], Sequence[str]]
+NetworkCheck = Callable[[Node], Sequence[str]]
 
 # All times are in seconds.
 MIN_TIMEOUT = 3.0  # a login over a slow line takes that long

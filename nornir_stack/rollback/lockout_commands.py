@@ -3,15 +3,10 @@
 It protects against mistakes, not against intent. Commands in variables, or started by eval or xargs, are not found.
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping, Sequence
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from nornir_stack.commands import Command
+from nornir_stack.commands import Command
 
 # Programs that can cut the connection, and the words with which they only read. For iproute2 see `_iproute_changes`.
 _LOCKOUT_PROGRAMS: Mapping[str, frozenset[str]] = {

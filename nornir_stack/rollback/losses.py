@@ -4,18 +4,11 @@ Addresses and routes may move to another link, as from a NIC to its bridge. What
 the devices of guests with their routes, the routes of routing daemons, and virtual IPs.
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator
+from collections.abc import Set as AbstractSet
 
-from nornir_stack.rollback.snapshot import MAIN_TABLE
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-    from collections.abc import Set as AbstractSet
-
-    from nornir_stack.rollback.snapshot import Address, Snapshot
+from nornir_stack.rollback.snapshot import MAIN_TABLE, Address, Snapshot
 
 _WORD = re.compile(r"[\w.:/-]*\w")
 _IP_FORWARD = "/proc/sys/net/ipv4/ip_forward"

@@ -5,23 +5,15 @@ change is pending. The first to create the link
 `verdict` there decides: the controller (confirmed) or the host (rolled back).
 """
 
-from __future__ import annotations
-
 import base64
 import shlex
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack.commands import read_script
+from nornir_stack.commands import Command, read_script
 from nornir_stack.paths import HOST_FOLDER, ROLLBACK_FOLDER
 from nornir_stack.secret import reveal
 from nornir_stack.stored_formats import StoredFormat
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.commands import Command
-
 
 RECORD = f"{HOST_FOLDER}/rolled-back"
 UNIT = "nornir-stack-rollback"

@@ -1,15 +1,11 @@
 """The parts of a host's network that are compared before and after a change."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Interface, IPv6Interface, ip_interface, ip_network
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
 MAIN_TABLE = "254"
 # linux/rtnetlink.h. Routes of other protocols belong to programs that add and remove them, such as a routing daemon.

@@ -1,18 +1,12 @@
 """The jobs of `nornir-stack schedule`, as data, and which of them fit an inventory."""
 
-from __future__ import annotations
-
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
+from nornir.core.inventory import Host, Inventory
+
+from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.settings import data_layers
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.inventory import Host, Inventory
-
-    from nornir_stack.inventory.common_keys import ScheduleData
 
 _MINUTE, _HOUR = 60, 3600
 _PERCONA = "galera.product=percona"  # the commands for backups refuse it

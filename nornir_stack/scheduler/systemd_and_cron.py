@@ -3,23 +3,17 @@
 Each file begins with its format, and a checksum of the other lines. So a file that somebody else wrote or changed is never replaced.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re
 import shlex
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nornir_stack.errors import UsageError
+from nornir_stack.scheduler.jobs import Job
 from nornir_stack.stored_formats import StoredFormat
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
-
-    from nornir_stack.scheduler.jobs import Job
 
 UNITS = Path("/etc/systemd/system")
 CRONTABS = Path("/etc/cron.d")

@@ -4,20 +4,15 @@ The members of a cluster, a pair of load balancers or a team's own three proxies
 peers, unless the data of that group have `take_turns: false`. The hosts of a `Cluster` are peers too.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from nornir.core.inventory import Group, Host, Inventory
 
 from nornir_stack.errors import RefusedError
+from nornir_stack.selection.selectors import Selector
 from nornir_stack.text import join_words
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from nornir.core.inventory import Group, Host, Inventory
-
-    from nornir_stack.selection.selectors import Selector
 
 # The VMs of a hypervisor can have any role. So a hypervisor is the peer of every host.
 HYPERVISOR = "hypervisor"

@@ -1,25 +1,16 @@
 """Selectors: sets of hosts as values."""
 
-from __future__ import annotations
-
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import cache, reduce
 from operator import and_, or_, sub
-from typing import TYPE_CHECKING
 
-from nornir.core.inventory import Groups
+from nornir.core.inventory import Groups, Host, Inventory
 
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir.core.inventory import Host, Inventory
-
 
 ROLE_ENTRY_POINTS = "nornir_stack.roles"
 _LOGIN_KEYS = ("hostname", "port", "username", "platform")

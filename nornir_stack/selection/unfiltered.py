@@ -1,19 +1,13 @@
 """Find the hosts that `nr.filter` left out. Checks and guards must see them, or they would judge a cluster by some members."""
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from nornir.core import Nornir
-from nornir.core.inventory import Hosts, Inventory
+from nornir.core.inventory import Host, Hosts, Inventory
 from nornir.core.plugins.inventory import InventoryPluginRegister
 from nornir.init_nornir import load_inventory
 
 from nornir_stack.selection.selectors import Selector, hosts
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Host
 
 
 def unfiltered(nr: Nornir) -> Nornir:

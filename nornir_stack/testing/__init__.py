@@ -4,12 +4,12 @@ Put `pytest_plugins = ["nornir_stack.testing"]` into your `conftest.py`. Tests t
 test process, and `boot_lab` boots the hosts of an inventory as containers. `assert_idempotent` runs a chain or a task as users do.
 """
 
-from __future__ import annotations
-
 import io
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import pytest
+from nornir.core import Nornir
 from rich.console import Console
 
 import nornir_stack
@@ -18,17 +18,9 @@ from nornir_stack.connections.shell.protocol import PRELUDE
 from nornir_stack.execution.chain_parts import BoundTask, Stage
 from nornir_stack.inventory import load
 from nornir_stack.lab import Lab, lab_of_inventory, why_unsupported
-from nornir_stack.reports.report import print_report
+from nornir_stack.reports.report import Report, print_report
 from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.testing.ssh_server import USER, serving
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-    from pathlib import Path
-
-    from nornir.core import Nornir
-
-    from nornir_stack.reports.report import Report
 
 __all__ = ["SshHost", "assert_idempotent", "boot_lab", "ssh_host"]
 

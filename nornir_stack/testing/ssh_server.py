@@ -1,18 +1,14 @@
 """An SSH server in the test process. It runs commands with a real `sh` and forwards to real sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import asyncssh
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterator
 
 USER, PASSWORD = "root", "right horse"
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from nornir.core.task import Task
 
 from nornir_stack import Duration, Node, RefusedError, Result, SecretError, UsageError, continues_dry_run, read_script, sh
+from nornir_stack.remote_files.user_texts import has_secret
 from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.planned_starts import note_start
 from nornir_stack.tasks.system.restart_if_stale import is_stale
@@ -20,7 +21,6 @@ from nornir_stack.tasks.system.services import (
     systemctl_verbs,
     wait_for_start,
 )
-from nornir_stack.user_texts import has_secret
 
 UNIT_FOLDER = "/etc/systemd/system"
 _OWN_DROP_IN = "nornir-stack"

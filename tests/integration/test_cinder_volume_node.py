@@ -15,10 +15,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage, bind
+from nornir_stack.chains.chain import Chain
 from nornir_stack.commands import sh
+from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.node import Node
-from nornir_stack.selection import hosts, role
+from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.tasks import galera, loadbalancer
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
@@ -41,7 +42,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack.lab import Lab
-    from nornir_stack.results import Result
+    from nornir_stack.results.task_result import Result
     from tests.integration.usermode import Machine
 
 pytestmark = [

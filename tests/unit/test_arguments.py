@@ -6,7 +6,7 @@ import pytest
 from nornir.plugins.runners import SerialRunner
 
 from nornir_stack import Duration, Node, UsageError, all_hosts, bind, chain, parses_arguments
-from nornir_stack.cli.arguments import arguments, parameters
+from nornir_stack.cli.parameters import arguments, parameters
 from nornir_stack.cli.registry import entries
 from nornir_stack.signatures import signature_of
 from nornir_stack.tasks import system

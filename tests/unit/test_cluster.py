@@ -13,7 +13,7 @@ import pytest
 
 from nornir_stack import Cluster, MemberState, Node, Result, Survey, UsageError, command, hosts, interrupts_host, role
 from nornir_stack.chains.cluster import barrier_problems
-from nornir_stack.cli.arguments import arguments
+from nornir_stack.cli.parameters import arguments
 from nornir_stack.execution.runner import StackRunner
 from nornir_stack.tasks.maintenance.patch import patch
 from tests.unit.fleets import fleet

@@ -15,9 +15,9 @@ from jsonschema import Draft202012Validator
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack.cli import registry as catalogue
-from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.cli.main import main
-from nornir_stack.cli.parser import build
+from nornir_stack.cli.options.parser import build
+from nornir_stack.cli.parameters import arguments, parameters
 from nornir_stack.inventory.json_schema import inventory_schema
 from nornir_stack.inventory.yaml_source import read_source
 from nornir_stack.tasks.galera.backups.windows import describe_windows

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Literal
 import pytest
 
 from nornir_stack import Chain, UsageError, bind, chain
-from nornir_stack.cli.arguments import arguments, parameters
+from nornir_stack.cli.parameters import arguments, parameters
 from nornir_stack.execution.runner import StackRunner
 from nornir_stack.selection.selectors import all_hosts
 from tests.unit.fleets import fleet

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.cli.arguments import parameters
+from nornir_stack.cli.parameters import parameters
 from nornir_stack.cli.registry import find
 from tests import ROOT
 

@@ -118,8 +118,8 @@ def _write_cloud(args: Namespace, folder: Path) -> int:
 
 def _write_folder(folder: Path, inventory: Mapping[str, str]) -> LoadedInventory:
     """Write the files of an inventory, its tools and its schedule. Return the loaded inventory."""
-    site = schedule_of(folder / "inventory")
-    crontab = f"cron.d/{site.crontab}"  # its jobs depend on the roles, so it gets its content last
+    schedule = schedule_of(folder / "inventory")
+    crontab = f"cron.d/{schedule.crontab}"  # its jobs depend on the roles, so it gets its content last
     files = {f"inventory/{name}": text for name, text in inventory.items()} | tools() | {crontab: ""}
     files["inventory/groups.yaml"] = INVENTORY_FORMAT.format_text(inventory.get("groups.yaml", ""), as_comment=True)
     if (folder / _EDITOR_FILE).exists():  # of another project in the same folder
@@ -128,7 +128,7 @@ def _write_folder(folder: Path, inventory: Mapping[str, str]) -> LoadedInventory
     (folder / "status.py").chmod(0o755)
     loaded = load(folder / "inventory")
     jobs = fitting_jobs(loaded.inventory, schedule_settings(loaded.inventory))
-    (folder / crontab).write_text(crontab_files(site, jobs)[site.crontab], encoding="utf-8")
+    (folder / crontab).write_text(crontab_files(schedule, jobs)[schedule.crontab], encoding="utf-8")
     (folder / crontab).chmod(0o644)  # cron ignores a file that a group can write
     return loaded
 

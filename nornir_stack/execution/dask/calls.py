@@ -1,13 +1,13 @@
 """Follow one call of a task on a worker, in the thread of its host on this machine."""
 
-from __future__ import annotations
-
 import logging
 import time
+from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from nornir.core.task import Result
+from nornir.core.inventory import Host
+from nornir.core.task import Result, Task
 
 from nornir_stack.changes.deadlines import deadline_of
 from nornir_stack.changes.gate import ChangeGate
@@ -16,19 +16,12 @@ from nornir_stack.changes.run_state import RunState, overlay_of, planned_of
 from nornir_stack.connections.command_log import LOGGER
 from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.errors import UsageError
+from nornir_stack.execution.dask.cluster import Worker
 from nornir_stack.execution.dask.messages import Outcome, Parcel, Poll, Request
+from nornir_stack.execution.dask.tokens import RunLock
 from nornir_stack.redaction.masking import redact, remember_secret
 from nornir_stack.redaction.spellings import MIN_LENGTH
 from nornir_stack.secret import resolve_reference
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from nornir.core.inventory import Host
-    from nornir.core.task import Task
-
-    from nornir_stack.execution.dask.cluster import Worker
-    from nornir_stack.execution.dask.tokens import RunLock
 
 
 def pack_request(

@@ -3,8 +3,6 @@
 All coroutines run in the event loop of the connections.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time
@@ -12,15 +10,13 @@ from collections import defaultdict
 from contextlib import suppress
 from importlib.metadata import version
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from distributed import Client, Security
 from distributed.protocol import to_serialize
 
 from nornir_stack.errors import ConnectError, UsageError, WorkerLostError
-
-if TYPE_CHECKING:
-    from nornir_stack.execution.dask.messages import Parcel, Poll
+lazy from nornir_stack.execution.dask.messages import Parcel, Poll
 
 CONNECT_SECONDS = 10.0
 ANSWER_SECONDS = 60.0  # until a silent worker counts as lost. A closed connection counts immediately

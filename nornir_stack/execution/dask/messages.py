@@ -1,30 +1,24 @@
 """What this machine and a worker send to each other."""
 
-from __future__ import annotations
-
 import importlib
 import io
 import pickle
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from types import ModuleType, TracebackType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import cloudpickle
+from nornir.core.configuration import Config
 from nornir.core.inventory import Host
 from nornir.core.task import MultiResult, Result, Task
 from tblib.pickling_support import pickle_exception, pickle_traceback
 
+from nornir_stack.changes.log import Change
 from nornir_stack.connections.routes import RoutedDefaults
+from nornir_stack.execution.dask.tokens import RunLock
 from nornir_stack.redaction.masking import find_secrets, remember_found
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from nornir.core.configuration import Config
-
-    from nornir_stack.changes.log import Change
-    from nornir_stack.execution.dask.tokens import RunLock
-    from nornir_stack.remote_files.states import FileState
+from nornir_stack.remote_files.states import FileState
 
 
 @dataclass(frozen=True, kw_only=True)

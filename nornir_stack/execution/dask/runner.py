@@ -1,19 +1,19 @@
 """The Nornir runner `dask`. InitNornir imports all runners, so this module imports Dask only when a task needs a worker."""
 
-from __future__ import annotations
-
 import threading
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 from uuid import uuid4
 from weakref import WeakKeyDictionary
 
 from nornir.core import Nornir
-from nornir.core.inventory import Hosts, Inventory
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host, Hosts, Inventory
 from nornir.core.processor import Processors
-from nornir.core.task import Task
+from nornir.core.task import AggregatedResult, Task
 
 from nornir_stack.changes.deadlines import deadline_of
 from nornir_stack.changes.log import Change, change_log_of
@@ -23,15 +23,7 @@ from nornir_stack.execution.dask import tokens
 from nornir_stack.execution.placement import Placement
 from nornir_stack.execution.runner import StackRunner, is_closing
 from nornir_stack.selection.selectors import has_shell
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
-    from nornir.core.task import AggregatedResult
-
-    from nornir_stack.execution.dask.cluster import Cluster
+lazy from nornir_stack.execution.dask.cluster import Cluster
 
 _NOT_REPEATED = "It is not repeated, and its last command may still run. Run the command again."
 _AFTER_LOSS = {

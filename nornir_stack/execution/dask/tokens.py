@@ -3,18 +3,14 @@
 A worker claims the token as BEGAN before the first change. If the worker is lost, this machine claims it as REVOKED.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host
 
 from nornir_stack.commands import read_script, sh
 from nornir_stack.connections import get_shell
 from nornir_stack.execution import locks
-
-if TYPE_CHECKING:
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
 
 BEGAN, REVOKED = "began", "revoked"
 _SCRIPT = read_script("token.sh")

@@ -1,7 +1,5 @@
 """The part that runs on a Dask worker: an actor that keeps the connections of hosts and calls tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import queue
@@ -12,14 +10,15 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nornir.core import Nornir
+from nornir.core.inventory import Host, Inventory
 from nornir.core.processor import Processors
 from nornir.core.task import Task
 
 from nornir_stack.changes.deadlines import Deadline, set_deadline
-from nornir_stack.changes.log import change_log_of
+from nornir_stack.changes.log import Change, change_log_of
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.changes.turns import Turns
 from nornir_stack.changes.watching import FORBIDS_CHANGES
@@ -28,18 +27,12 @@ from nornir_stack.connections.command_log import LOGGER
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import CancelledError, LockedError, NornirStackError, UsageError
 from nornir_stack.execution import locks
-from nornir_stack.execution.dask.messages import Outcome, Parcel
+from nornir_stack.execution.dask.messages import Outcome, Parcel, Poll, Request
 from nornir_stack.execution.dask.tokens import BEGAN, claim_token
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.execution.subtasks import DrySubtasks
 from nornir_stack.node.unfinished_writes import call_task
 from nornir_stack.secret import RESOLVER
-
-if TYPE_CHECKING:
-    from nornir.core.inventory import Host, Inventory
-
-    from nornir_stack.changes.log import Change
-    from nornir_stack.execution.dask.messages import Poll, Request
 
 _POLL_SECONDS = 0.5  # until a poll without news returns. The next poll can bring a Ctrl-C
 _SILENCE_SECONDS = 5.0  # after this time without a poll, a change waits for the controller

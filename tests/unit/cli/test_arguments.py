@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Literal
 import pytest
 from nornir.core.task import Task
 
-from nornir_stack.cli.arguments import arguments, parameters
+from nornir_stack.cli.parameters import arguments, parameters
 from nornir_stack.errors import UsageError
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Size

@@ -5,9 +5,9 @@ from io import StringIO
 import pytest
 from argcomplete import CompletionFinder
 
-from nornir_stack.cli.arguments import parameters
 from nornir_stack.cli.completion import HOST_PARAMETERS
-from nornir_stack.cli.parser import build
+from nornir_stack.cli.options.parser import build
+from nornir_stack.cli.parameters import parameters
 from nornir_stack.cli.registry import entries
 from tests import ROOT
 

@@ -10,9 +10,9 @@ import pytest
 
 from nornir_stack.cli import schedule
 from nornir_stack.cli.main import main
-from nornir_stack.cli.parser import build
-from nornir_stack.cli.quiet import Outcome
+from nornir_stack.cli.options.parser import build
 from nornir_stack.cli.registry import entries, find
+from nornir_stack.cli.run.quiet import Outcome
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.notifications.problems import Problems

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from nornir.core.inventory import ConnectionOptions
 
-from nornir_stack.cli.parser import build
+from nornir_stack.cli.options.parser import build
 from nornir_stack.connections import acquire_lock, get_connection, get_shell, release_lock
 from nornir_stack.connections.libvirt import LibvirtPlugin, get_libvirt
 from nornir_stack.connections.local import LocalPlugin, LocalTransport

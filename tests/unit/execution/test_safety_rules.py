@@ -208,7 +208,7 @@ def test_only_a_real_run_on_a_terminal_gets_a_yes(site, situation, agreed):
     @chain(hosts=all_hosts)
     def asking(run):
         if situation == "Ctrl-C":
-            run._engine.state.stop.set()
+            run._context.state.stop.set()
         answers.append(run.ask("Delete?"))
 
     with suppress(Interrupted):
@@ -334,7 +334,7 @@ def test_an_abandoned_thread_gets_no_new_time_with_its_next_task():
 
 @pytest.mark.parametrize(("of_stage", "of_task", "left"), [(None, 1e6, 1e6), (2e6, 1e6, 1e6), (1e6, 2e6, 1e6)])
 def test_the_earlier_of_two_time_limits_counts(monkeypatch, of_stage, of_task, left):
-    monkeypatch.setattr("nornir_stack.changes.gate.time", SimpleNamespace(monotonic=lambda: 0.0))
+    monkeypatch.setattr("nornir_stack.changes.deadlines.time", SimpleNamespace(monotonic=lambda: 0.0))
     assert Deadline(deadline=of_stage).with_timeout(of_task, None).remaining(None) == left
 
 

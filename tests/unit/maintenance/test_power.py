@@ -6,13 +6,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.chain import Chain, Stage
+from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.connections.shell import protocol as framing
 from nornir_stack.connections.shell import session
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
-from nornir_stack.selection import hosts
+from nornir_stack.execution.chain_parts import Stage
+from nornir_stack.reports.survey import Survey
+from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.galera.steps.shutdown import check_database, check_last_member, still_running_problems, stop_order
 from nornir_stack.tasks.maintenance import power
 from nornir_stack.tasks.maintenance.power import check_reachable, describe_running, wait_for_vms

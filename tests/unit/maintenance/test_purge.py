@@ -3,7 +3,7 @@
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.results import Survey
+from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.openstack.upkeep.purge import (
     PURGES,
     DeletedRows,

@@ -7,7 +7,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from nornir_stack.cli import registry
-from nornir_stack.cli.parser import build
+from nornir_stack.cli.options.parser import build
 from nornir_stack.secret import Secret
 from nornir_stack.tasks.monitoring.alertmanager import ALERTMANAGER, render_config
 from nornir_stack.tasks.monitoring.exporters import NODE_EXPORTER, render_unit

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from nornir.core.task import Task
 
     from nornir_stack import Result
-    from nornir_stack.execution.events import Event
+    from nornir_stack.results.events import Event
 from tests.unit.scripted import Script, Site
 
 steps = import_module("nornir_stack.tasks.openstack.deploy")

@@ -8,7 +8,7 @@ import pytest
 from IPython.core.formatters import DisplayFormatter
 
 import nornir_stack
-from nornir_stack.reports.html import render_fragment, render_page, render_survey
+from nornir_stack.reports.html import render_fragment, render_page
 from nornir_stack.reports.report import Report
 from nornir_stack.reports.survey import Survey
 from nornir_stack.reports.timeline import batch_starts, build_timeline
@@ -117,10 +117,9 @@ def test_results_have_a_row_for_each_host() -> None:
 def test_a_survey_is_a_table() -> None:
     """It has a column for each field, and the reason for each missing host. Secrets are hidden."""
     word = Secret(literal="correct horse").reveal()
-    html = render_survey(Survey({"db1": {"state": "<b>", "size": 3}, "db2": {"login": word}}, {"db3": "unreachable"}))
+    html = Survey({"db1": {"state": "<b>", "size": 3}, "db2": {"login": word}}, {"db3": "unreachable"})._repr_html_()
     assert text_of(html) == "host state size login db1 &lt;b&gt; 3 db2 ******** No answer db3 : unreachable"
-    assert Survey({"db1": "Synced"})._repr_html_() == render_survey(Survey({"db1": "Synced"}))
-    assert "host value db1 Synced" in text_of(render_survey(Survey({"db1": "Synced"})))
+    assert "host value db1 Synced" in text_of(Survey({"db1": "Synced"})._repr_html_())
 
 
 def test_a_survey_with_many_fields_shows_the_first_and_all_on_request() -> None:

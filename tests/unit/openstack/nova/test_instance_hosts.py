@@ -13,7 +13,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from nornir_stack import Chain, Stage, bind, role, settings_of
-from nornir_stack.cli.sync import format_drift
+from nornir_stack.cli.inventory.sync import format_drift
 from nornir_stack.connections import login_parameters, routes
 from nornir_stack.connections.routes import find_jump_hosts
 from nornir_stack.inventory import load

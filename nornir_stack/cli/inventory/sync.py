@@ -1,8 +1,7 @@
 """The command `inventory sync`: compare the instances of the cloud with the inventory."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator
+from typing import Any
 
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
@@ -10,12 +9,7 @@ lazy from nornir_stack.execution.host_runner import survey
 lazy from nornir_stack.inventory.writer import format_yaml
 lazy from nornir_stack.tasks.openstack.cloud import CLOUD
 lazy from nornir_stack.tasks.openstack.nova.declared import declared_instances
-lazy from nornir_stack.tasks.openstack.nova.undeclared import compare_instances
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir_stack.tasks.openstack.nova.undeclared import CloudInstance, InstanceDrift
+lazy from nornir_stack.tasks.openstack.nova.undeclared import CloudInstance, InstanceDrift, compare_instances
 
 _DIFFERENCES = 3
 

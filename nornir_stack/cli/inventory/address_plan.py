@@ -1,13 +1,8 @@
 """Format the address plan for `inventory show --network`."""
 
-from __future__ import annotations
+from collections.abc import Iterator, Sequence
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-
-    from nornir_stack.inventory.address_plan import AddressRange, NetworkPlan, UnusableAddress
+from nornir_stack.inventory.address_plan import AddressRange, NetworkPlan, UnusableAddress
 
 _MANY = 1 << 32  # larger counts (IPv6) are not useful
 

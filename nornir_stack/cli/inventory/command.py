@@ -1,10 +1,9 @@
 """The commands `inventory check`, `inventory show`, `inventory sync` and `inventory schema`."""
 
-from __future__ import annotations
-
 import io
+from argparse import Namespace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 lazy from rich.console import Console
 lazy from rich.table import Table
@@ -12,27 +11,20 @@ lazy from rich.text import Text
 lazy from ruamel.yaml import YAML
 
 from nornir_stack.cli import registry
-from nornir_stack.cli.address_plan import format_differences, format_plans
 from nornir_stack.cli.common import open_inventory
+from nornir_stack.cli.inventory.address_plan import format_differences, format_plans
+from nornir_stack.cli.inventory.sync import show_drift
 from nornir_stack.cli.output import print_error, print_line
-from nornir_stack.cli.sync import show_drift
 from nornir_stack.errors import UsageError
-from nornir_stack.inventory import host_rows, load
-from nornir_stack.inventory.address_drift import address_problems
-from nornir_stack.inventory.address_plan import Uplink, address_plan
+from nornir_stack.inventory import HostRow, LoadedInventory, host_rows, load
+from nornir_stack.inventory.address_drift import AddressProblem, address_problems
+from nornir_stack.inventory.address_plan import AddressOwner, NetworkPlan, Uplink, address_plan
 from nornir_stack.inventory.diagram import mermaid
 from nornir_stack.inventory.show import address_owners, own_data
 from nornir_stack.selection.selectors import Selector
 from nornir_stack.text import did_you_mean
 lazy from nornir_stack.execution.host_runner import survey
 lazy from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from nornir_stack.inventory import HostRow, LoadedInventory
-    from nornir_stack.inventory.address_drift import AddressProblem
-    from nornir_stack.inventory.address_plan import AddressOwner, NetworkPlan
 
 _WIDE = 4000  # columns of a table in a pipe
 

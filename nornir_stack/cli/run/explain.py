@@ -1,32 +1,25 @@
 """The command `explain`: show the parameters, stages, checks and hosts of a chain, without contacting a host."""
 
-from __future__ import annotations
-
 import inspect
+from argparse import Namespace
+from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from docstring_parser import DocstringStyle, parse
+from nornir.core.inventory import Inventory
 
 from nornir_stack.chains.chain import Chain
 from nornir_stack.chains.functions import FunctionChain
-from nornir_stack.cli.arguments import arguments, parameters
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
-from nornir_stack.cli.registry import find, summary
-from nornir_stack.cli.run import build_chain, check_limit, help_text
+from nornir_stack.cli.parameters import arguments, parameters
+from nornir_stack.cli.registry import Entry, find, summary
+from nornir_stack.cli.run.help_text import help_text
+from nornir_stack.cli.run.named_chain import build_chain, check_limit
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.chain_parts import Check, Plan, Stage
-from nornir_stack.selection.selectors import parse_selection
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Callable, Iterator
-
-    from nornir.core.inventory import Inventory
-
-    from nornir_stack.cli.registry import Entry
-    from nornir_stack.selection.selectors import Selector
+from nornir_stack.selection.selectors import Selector, parse_selection
 
 
 def command(args: Namespace) -> int:

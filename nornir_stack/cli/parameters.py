@@ -1,13 +1,12 @@
 """Parse `name=value` words into the keyword arguments of a chain or task function."""
 
-from __future__ import annotations
-
 import collections.abc
 import inspect
 import re
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
-from typing import TYPE_CHECKING, Annotated, Any, Literal, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 lazy from pydantic import PydanticSchemaGenerationError, PydanticUserError, TypeAdapter, ValidationError
 
@@ -21,9 +20,6 @@ from nornir_stack.settings import Size
 from nornir_stack.signatures import alternatives, signature_of, types_of, without_alias
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import is_invisible, parse_address, parse_number, parse_switch, parse_whole_number
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
 
 _MANY = (
     list,

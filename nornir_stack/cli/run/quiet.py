@@ -1,38 +1,31 @@
 """Run a chain or task as a scheduled job: print nothing if all is well, and report each problem once."""
 
-from __future__ import annotations
-
 import hashlib
 import shlex
 import sys
+from argparse import Namespace
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-from nornir_stack.cli.arguments import arguments
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import exit_code
+from nornir_stack.cli.parameters import arguments
 from nornir_stack.cli.registry import entries, find
-from nornir_stack.cli.run import build_chain, check_limit
+from nornir_stack.cli.run.named_chain import build_chain, check_limit
 from nornir_stack.errors import InventoryError
 from nornir_stack.execution.host_tasks import format_error
-from nornir_stack.inventory.common_keys import schedule_settings
+from nornir_stack.inventory.common_keys import ScheduleData, schedule_settings
 from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 from nornir_stack.notifications.incident_files import job_lock
 from nornir_stack.notifications.problems import Problems, problems_of, report_lines
 from nornir_stack.notifications.when_to_send import alert, deliver
 from nornir_stack.reports.headline import find_failures
-from nornir_stack.reports.report import Interrupted
+from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.results.status import Status
 from nornir_stack.text import advised_chain
 lazy from nornir_stack.inventory import load
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Sequence
-
-    from nornir_stack.inventory.common_keys import ScheduleData
-    from nornir_stack.reports.report import Report
 
 _WARNINGS = 3  # the exit code
 
