@@ -7,7 +7,7 @@ from nornir_stack.tasks.maintenance.settings import Care
 from nornir_stack.tasks.monitoring.targets import monitoring_ports
 from nornir_stack.tasks.openstack.audit.cloud import audit_cloud
 from nornir_stack.tasks.openstack.cloud import INSTANCES
-from nornir_stack.tasks.system.upkeep import Findings, unchecked_hosts
+from nornir_stack.tasks.system.upkeep import unchecked_hosts
 from nornir_stack.text import advised_chain
 
 
@@ -20,14 +20,14 @@ def audit(run: Run) -> None:
     severe, or a host did not answer. 3: there are only warnings. 0: no findings.
     """
     secrets = run.read(readable_secrets, shell_hosts - INSTANCES, name="secrets", allow_missing=True)
-    findings: Findings = [(host, problem) for host, problems in secrets.items() for problem in problems]
+    findings = [finding for exposed in secrets.values() for finding in exposed]
     findings += unchecked_hosts(secrets.missing)
     summary = [f"Searched {len(secrets)} hosts for readable secrets."]
     summary += audit_cloud(
         run, findings, lambda host: {*settings_of(host, Care).known_ports, *monitoring_ports(run.inventory, host)}
     )
 
-    rows = [(problem.severity, host, problem.subject, problem.text) for host, problem in dict.fromkeys(findings)]
+    rows = list(dict.fromkeys(findings))
     if severe := [text for severity, _, _, text in rows if severity == "severe"]:
         lines = format_table(sorted(rows, key=lambda row: row[0] != "severe"))
         remedy = next(filter(None, map(advised_chain, severe)), "")

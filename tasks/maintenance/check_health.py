@@ -1,25 +1,23 @@
 """`maintenance.check_health`: check all hosts, and list their problems. For people, cron and Prometheus."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts, settings_of, shell_hosts
-from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.maintenance.archives.status import expected_backups
-from nornir_stack.tasks.maintenance.health.check import Readings
+from nornir_stack.tasks.maintenance.health.check import HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.collect import find_problems, make_sample, read_health
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import append_sample
+from nornir_stack.tasks.maintenance.roles import upkeep_in, upkeep_of
 from nornir_stack.tasks.maintenance.settings import Care
 from nornir_stack.tasks.system.textfile import write_textfile
-from nornir_stack.tasks.system.upkeep import HealthProblem
+from nornir_stack.tasks.system.upkeep import Upkeep
 from nornir_stack.text import advised_chain, shorten_list
 
 METRICS_FILE = "maintenance.prom"
-_DATABASE_UNITS = {unit for product in PRODUCTS.values() for unit in product.units}
 
 
 @dataclass(frozen=True)
@@ -46,7 +44,7 @@ def check_health(run: Run, *, lost: Sequence[str] = (), textfile: str = "") -> N
         remaining.resolve(run.inventory)  # an unknown host in `lost` is a usage error
     try:
         survey = run.read(host_health, shell_hosts, name="hosts", allow_missing=True)
-        warnings = summarize(survey, lost=lost, members=DB.resolve(run.inventory))
+        warnings = summarize(survey, lost=lost, domains=upkeep_in(run.inventory).values())
         run.warn(warnings)
         if warnings:
             run.conclude(f"No severe problem on {shorten_list(list(survey))}, but there are warnings.")
@@ -64,16 +62,18 @@ def host_health(task: Task) -> Result[HostHealth]:
     care = replace(care, backups={**care.backups, **expected_backups(task.nornir.inventory, node.name)})
     readings = read_health(node, care)
     history = append_sample(node.name, readings.machine_id, make_sample(readings))
-    is_member = node.name in DB.resolve(task.nornir.inventory)
-    problems = find_problems(readings, care, history, cluster_units=_DATABASE_UNITS if is_member else ())
+    cluster_units = [unit for upkeep in upkeep_of(task.host).values() for unit in upkeep.cluster_units]
+    problems = find_problems(readings, care, history, cluster_units=cluster_units)
     return node.result(HostHealth(readings, problems))
 
 
-def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = (), members: Collection[str] = ()) -> list[str]:
+def summarize(
+    survey: Survey[HostHealth], *, lost: Sequence[str] = (), domains: Iterable[tuple[Upkeep, Collection[str]]] = ()
+) -> list[str]:
     """List the warnings of all hosts, as the lines of a table.
 
     Args:
-        members: The members of the database cluster.
+        domains: What the domains of the inventory tell, each with its hosts.
 
     Raises:
         RefusedError: A problem is severe. The message has the whole list.
@@ -83,21 +83,15 @@ def summarize(survey: Survey[HostHealth], *, lost: Sequence[str] = (), members: 
     lines = format_table(sorted(rows, key=lambda row: row[0] != "severe"))
     if severe := [row for row in rows if row[0] == "severe"]:
         broken = list(dict.fromkeys(host for _, host, _, _ in severe))
-        stopped = [host for _, host, unit, _ in severe if host in members and unit in _DATABASE_UNITS]
-        silent = [host for host in broken if host in members and host not in survey]
-        advice = _database_advice(stopped, silent)
+        advice = []
+        for upkeep, members in domains:
+            stopped = [host for _, host, unit, _ in severe if host in members and unit in upkeep.cluster_units]
+            advice += upkeep.advise(stopped, [host for host in broken if host in members and host not in survey])
         fine = [host for host in survey if host not in broken]
         first = f"Severe problems on {shorten_list(broken)}.{f' No severe problem on {shorten_list(fine)}.' if fine else ''}"
         remedy = next(filter(None, map(advised_chain, [*advice, *(text for *_, text in severe)])), "")
         raise RefusedError("\n".join([first, *advice, *lines]), run=remedy)
     return [line.removeprefix("warning  ") for line in lines]  # the report calls them warnings
-
-
-def _database_advice(stopped: Sequence[str], silent: Sequence[str]) -> list[str]:
-    """Name the command for members that are down. Members that look healthy here may be waiting for a silent one."""
-    if silent:
-        return [f"Without {shorten_list([*silent, *stopped])}, the whole database may be down. Run galera.status."]
-    return [f"The database is down on {shorten_list(stopped)}. Run galera.recover."] if stopped else []
 
 
 def format_table(rows: Sequence[tuple[str, str, str, str]]) -> list[str]:

@@ -1,5 +1,7 @@
 """`maintenance.limit_logs`: limit the journal and the log files, so that logs never fill a disk."""
 
+from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 
 from nornir.core.task import Task
@@ -7,8 +9,9 @@ from nornir.core.task import Task
 from nornir_stack import Chain, Check, Node, RefusedError, Result, Stage, parses_arguments, settings_of, sh, shell_hosts
 from nornir_stack.settings import Size
 from nornir_stack.tasks.maintenance.disk_usage import FULL_PERCENT, disk_usage, full_disk_problems
+from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.tasks.maintenance.rotate_logs import LogFile, configure_rotations, parse_size, rotate_logs
-from nornir_stack.tasks.maintenance.settings import Care
+from nornir_stack.tasks.maintenance.settings import Care, Logs, Rotation
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 
 JOURNAL = "/etc/systemd/journald.conf.d/90-nornir-stack.conf"
@@ -38,16 +41,25 @@ def apply_journal_limits(task: Task) -> Result[Size]:
     return journal_limits(task, max_use=str(care.journal), keep_free=str(care.keep_free))
 
 
+def get_rotations(task: Task) -> Mapping[str, Rotation]:
+    """Return the declared rotations. The default one also gets the logs of all roles in the inventory."""
+    rotations = settings_of(task.host, Care).logs.rotations
+    if rotations != Logs().rotations:
+        return rotations
+    paths = [path for upkeep, _ in upkeep_in(task.nornir.inventory).values() for path in upkeep.logs]
+    return {label: replace(rotation, paths=(*paths, *rotation.paths)) for label, rotation in rotations.items()}
+
+
 def apply_rotations(task: Task) -> Result[tuple[str, ...]]:
     """Set the log rotations of the inventory."""
-    return configure_rotations(task, wanted=settings_of(task.host, Care).logs.rotations)
+    return configure_rotations(task, wanted=get_rotations(task))
 
 
 def rotate_large_logs(task: Task) -> Result[tuple[LogFile, ...]]:
     """Rotate the logs that are too large, and return all logs."""
-    node, care = Node(task), settings_of(task.host, Care).logs
+    node = Node(task)
     found: list[LogFile] = []
-    for label, one in care.rotations.items():
+    for label, one in get_rotations(task).items():
         logs_now: tuple[LogFile, ...] | None = node.run_task(
             rotate_logs, label=label, paths=list(one.paths), largest=str(one.largest)
         )

@@ -1,57 +1,48 @@
 """`maintenance.patch`: install updates on one host after the other, out of service where that is needed."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
 from nornir_stack import (
     Chain,
     Cluster,
     OpenStackClient,
-    RefusedError,
     Result,
     Run,
     Stage,
     Survey,
     chain,
     hosts,
+    role,
     shell_hosts,
 )
-from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.maintenance.leftovers import describe_leftovers, read_leftovers
-from nornir_stack.tasks.maintenance.outage.note import read_note
-from nornir_stack.tasks.maintenance.outage.plan import Outage
-from nornir_stack.tasks.maintenance.outage.reboot import reboot_machines
-from nornir_stack.tasks.maintenance.patch_plan import (
+from nornir_stack.tasks.maintenance.outage.note import Outage, read_note
+from nornir_stack.tasks.maintenance.patching.leftovers import describe_leftovers, read_leftovers
+from nornir_stack.tasks.maintenance.patching.plan import (
     has_work,
-    keep_virtual_ips,
     left_out_warnings,
     manual_work_warnings,
+    order_blockers,
     patch_blockers,
     patch_order,
     pending_reboot_warnings,
     rank,
-    reboot_blocker,
     select_pending,
     silent_blockers,
-    virtual_ip_blockers,
+    with_unfinished,
+    without_accepted_roles,
 )
-from nornir_stack.tasks.maintenance.patch_steps import patch_host
-from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
-from nornir_stack.tasks.maintenance.resume import end_outage
-from nornir_stack.tasks.maintenance.upgrade_host import (
+from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
+from nornir_stack.tasks.maintenance.patching.steps import patch_host, patch_member
+from nornir_stack.tasks.maintenance.patching.upgrade_host import (
     refresh_package_lists,
 )
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.clusters import cloud_clusters
-from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
-from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
-from nornir_stack.tasks.openstack.topology import COMPUTE
-from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines
-from nornir_stack.tasks.vm.settings import VMS, machine_of
+from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.text import did_you_mean, shorten_list
+lazy from nornir_stack.tasks.maintenance.outage.compute_nodes import reboot_compute_nodes
+lazy from nornir_stack.tasks.maintenance.outage.reboot import reboot_machines
+lazy from nornir_stack.tasks.maintenance.resume import end_outage
+lazy from nornir_stack.tasks.vm.settings import machine_of
 
 
 @chain("maintenance.patch", hosts=shell_hosts, needs=[OpenStackClient])
@@ -88,8 +79,9 @@ def patch(
     """
     for cluster in clusters:
         cluster.require_hosts(run.inventory)
-    clusters = [*clusters, *cloud_clusters(run.inventory)]
-    accept = [*accept, *(vm for vm in VMS.resolve(run.inventory) if machine_of(run.inventory, vm) in accept)]
+    for upkeep, _ in upkeep_in(run.inventory).values():
+        clusters = [*clusters, *upkeep.clusters(run.inventory)]
+    accept = [*accept, *(vm for vm in role("vm").resolve(run.inventory) if machine_of(run.inventory, vm) in accept)]
     notes = run.read(read_note, shell_hosts, name="interrupted reboots", allow_missing=True)
     if outages := [outage for outage in notes.values() if outage]:
         run.explain([f"An earlier run has stopped {outage}. These start first." for outage in outages])
@@ -106,7 +98,7 @@ def patch(
 
 def _patch_all(
     run: Run,
-    survey: Survey[PendingUpdates],
+    survey: Survey[PatchState],
     *,
     nodes: Sequence[str],
     reboot: bool | None,
@@ -115,23 +107,22 @@ def _patch_all(
 ) -> None:
     """Patch the hosts. Then reboot the compute nodes, and at last the machines that need an outage."""
     may_reboot = reboot is not False
-    pending = keep_virtual_ips(select_pending(survey, nodes, reboot=may_reboot), accept)
+    selected = select_pending(survey, nodes, reboot=may_reboot)
+    pending = {host: without_accepted_roles(host, state, accept) for host, state in selected.items()}
     order = patch_order(pending, reboot=may_reboot)
-    _refuse_all(run, virtual_ip_blockers(survey, order, accept))
+    _refuse_all(run, order_blockers(run.inventory, survey, order, accept))
     shown = sorted(pending, key=lambda host: rank(pending[host]))
     run.explain([f"{host}: {pending[host]}." for host in shown] or ["No host has pending updates."])
 
     compute_nodes = _patch_hosts(run, {host: pending[host] for host in order}, survey, clusters, reboot=may_reboot)
-    machines = [host for host, updates in pending.items() if may_reboot and updates.needs_outage]
+    machines = [host for host, state in pending.items() if may_reboot and state.needs_outage]
     stoppable = [host for host in pending if f"{host}:instances" in accept]
-    redundant = redundant_machines(run.inventory)
-    machines += [host for host in compute_nodes if host in redundant]
-    if others := [host for host in compute_nodes if host not in redundant]:
-        machines += _reboot_compute_nodes(run, others, stoppable, clusters)
-    if may_reboot and (local := [host for host, updates in pending.items() if updates.is_this_machine]):
-        run.warn(manual_work_warnings(_read_patched(run, pending_updates, local, name="this machine")))
+    if compute_nodes:
+        machines += reboot_compute_nodes(run, compute_nodes, stoppable, clusters)
+    if may_reboot and (local := [host for host, state in pending.items() if state.is_this_machine]):
+        run.warn(manual_work_warnings(_read_patched(run, patch_state, local, name="this machine")))
     if not may_reboot:
-        updated = _read_patched(run, pending_updates, order, name="pending reboots")
+        updated = _read_patched(run, patch_state, order, name="pending reboots")
         run.warn(pending_reboot_warnings({**survey, **updated}, nodes))
     # Read them before an outage, because this machine cannot ask afterwards.
     leftovers = {} if run.dry_run else _read_patched(run, read_leftovers, order, name="what is left")
@@ -161,29 +152,17 @@ def refresh_lists() -> Chain:
     return Chain("maintenance.refresh_lists", Stage("package lists", [refresh_package_lists], shell_hosts))
 
 
-def _read_updates(
-    run: Run, nodes: Sequence[str], accept: Sequence[str], answers: Survey[Outage | None]
-) -> Survey[PendingUpdates]:
+def _read_updates(run: Run, nodes: Sequence[str], accept: Sequence[str], answers: Survey[Outage | None]) -> Survey[PatchState]:
     """Refresh the package lists of the hosts that have given `answers`, and read the updates."""
     unknown = [name for name in nodes if name not in answers.hosts]
     run.refuse([f"Nothing is patched: unknown host '{name}'{did_you_mean(name, answers.hosts)}" for name in unknown])
     _refuse_all(run, silent_blockers(answers.unreachable, accept))
     wanted = hosts(*nodes) if nodes else shell_hosts
     run.stage("package lists", [refresh_package_lists], wanted - hosts(*answers.unreachable))
-    drained = _read_drained_members(run, answers)
-    survey = run.read(pending_updates, shell_hosts, name="updates", allow_missing=True)
-    marked = {host: replace(updates, drained=True) for host, updates in survey.items() if host in drained}
-    return replace(survey, answers={**survey, **marked})
-
-
-def _read_drained_members(run: Run, answers: Survey[Outage | None]) -> set[str]:
-    """Ask the load balancers, because a member loses its own flag when it reboots."""
-    members, balancers = DB.resolve(run.inventory), LOADBALANCER - hosts(*answers.missing)
-    if len(members) <= 1 or not balancers.resolve(run.inventory):
-        return set()
-    states = run.read(backend_status, balancers, name="load balancers", allow_missing=True)
-    run.warn(states.unreachable_problems())
-    return {name for state in states.values() for name in state.drained if name in members}
+    domains = upkeep_in(run.inventory)
+    unfinished = {domain: upkeep.find_unfinished(run, answers.missing) for domain, (upkeep, _) in domains.items()}
+    survey = run.read(patch_state, shell_hosts, name="updates", allow_missing=True)
+    return replace(survey, answers={host: with_unfinished(host, state, unfinished) for host, state in survey.items()})
 
 
 def _refuse_all(run: Run, blockers: Sequence[str]) -> None:
@@ -192,76 +171,27 @@ def _refuse_all(run: Run, blockers: Sequence[str]) -> None:
 
 def _patch_hosts(
     run: Run,
-    pending: Mapping[str, PendingUpdates],
-    survey: Survey[PendingUpdates],
+    pending: Mapping[str, PatchState],
+    survey: Survey[PatchState],
     clusters: Sequence[Cluster],
     *,
     reboot: bool,
 ) -> list[str]:
     """Patch one host after the other. Return the compute nodes, which reboot only after Nova has listed their instances."""
     compute_nodes = []
-    for host, updates in pending.items():
-        if reboot and updates.is_compute and updates.may_reboot:
+    for host, state in pending.items():
+        if reboot and state.is_compute and state.may_reboot:
             compute_nodes.append(host)
-            if has_work(updates, reboot=False):
-                _patch_member(run, host, patch_host(host, updates, reboot=False), clusters)
+            if has_work(state, reboot=False):
+                patch_member(run, host, patch_host(host, state, reboot=False), clusters)
             continue
-        if reboot and updates.may_reboot and not updates.is_unfinished:
+        if reboot and state.may_reboot and not state.unfinished:
             _wait_for_redundancy(run, host, survey)
-        _patch_member(run, host, patch_host(host, updates, reboot=reboot), clusters)
+        patch_member(run, host, patch_host(host, state, reboot=reboot), clusters)
     return compute_nodes
 
 
-def _wait_for_redundancy(run: Run, host: str, survey: Survey[PendingUpdates]) -> None:
-    """Let a host of a redundant cloud wait until the others could do without it. A control VM also reboots without its machine.
-
-    If the operator has accepted a silent host, full redundancy cannot come. Then only the guards of the clusters decide.
-    """
-    cloud_hosts = CLOUD_HOSTS.resolve(run.inventory) if redundant_machines(run.inventory) else ()
-    if host in cloud_hosts and all(name in survey for name in cloud_hosts):
-        run.stage(f"redundancy before {host}", [], hosts(host), before=full_redundancy(run.inventory))
-
-
-def _patch_member(run: Run, host: str, steps: Chain, clusters: Sequence[Cluster]) -> None:
-    """Run the steps of one host between the guards of its clusters."""
-    own = [cluster for cluster in clusters if host in cluster.hosts.resolve(run.inventory)]
-    for cluster in own:
-        run.stage(f"{cluster.name} before {host}", [], hosts(host), before=cluster.guard())
-    run.include(steps)
-    for cluster in own:
-        run.stage(f"{cluster.name} after {host}", [], hosts(host), after=cluster.guard())
-
-
-def _reboot_compute_nodes(run: Run, names: Sequence[str], stoppable: Sequence[str], clusters: Sequence[Cluster]) -> list[str]:
-    """Reboot the compute nodes that need it, are disabled and have no instances.
-
-    Of the others, return the `stoppable` ones and the only node of a cloud, which cannot be drained. Warn about the rest.
-    """
-    clouds = run.read(list_compute_nodes, CLOUD, name="compute nodes", allow_missing=True)
-    survey = run.read(pending_updates, hosts(*names), name="reboots")
-    survey.require_all()
-    waiting = {host: updates for host, updates in survey.items() if updates.reboot_reason}
-    if not waiting:
-        return []
-    try:
-        compute_nodes = require_compute_nodes(clouds)
-    except RefusedError as error:
-        compute_nodes = None
-        run.warn([str(error)])
-
-    free, in_use = [], []
-    for host, updates in waiting.items():
-        blocker = reboot_blocker(compute_nodes, host)
-        if not blocker:
-            free.append(host)
-        elif host in stoppable or COMPUTE.resolve(run.inventory) == (host,):
-            in_use.append(host)
-        else:
-            drain = f"Run nova.drain_node node={host}, maintenance.patch nodes={host} and nova.add_node node={host}."
-            stop = f"To stop its instances for the reboot instead, add accept={host}:instances."
-            run.warn([f"{host}: reboot required ({updates.reboot_reason}), but {blocker}. {drain} {stop}"])
-    free.sort(key=lambda host: rank(waiting[host]))
-    run.explain([f"{host} has no instances and reboots. Run nova.add_node node={host} afterwards." for host in free])
-    for host in free:
-        _patch_member(run, host, patch_host(host, waiting[host], reboot=True), clusters)
-    return in_use
+def _wait_for_redundancy(run: Run, host: str, answering: Collection[str]) -> None:
+    for upkeep, _ in upkeep_in(run.inventory).values():
+        if check := upkeep.redundancy(run.inventory, host, answering):
+            run.stage(f"redundancy before {host}", [], hosts(host), before=check)

@@ -3,31 +3,29 @@
 from collections.abc import Collection
 from functools import partial
 
-from nornir_stack import Chain, Check, OpenStackClient, Run, Selector, Survey, bind, chain, hosts, shell_hosts
+from nornir_stack import Chain, Check, OpenStackClient, Run, Stage, Survey, bind, chain, hosts, shell_hosts
 from nornir_stack.tasks.ceph.parts.health import service_problems as ceph_problems
 from nornir_stack.tasks.ceph.parts.noout import set_noout
 from nornir_stack.tasks.ceph.parts.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.recover import recover
-from nornir_stack.tasks.galera.steps.rolling import return_to_service
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.maintenance.outage.note import delete_note, read_note
-from nornir_stack.tasks.maintenance.outage.plan import Outage
-from nornir_stack.tasks.maintenance.patch_steps import share_virtual_ip
-from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
+from nornir_stack.tasks.maintenance.outage.note import Outage, delete_note, read_note
+from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
+from nornir_stack.tasks.maintenance.patching.upgrade_host import wait_for_boot
 from nornir_stack.tasks.maintenance.power import start_services
+from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.tasks.maintenance.service_state import service_state
-from nornir_stack.tasks.maintenance.upgrade_host import wait_for_boot
 from nornir_stack.tasks.openstack.cloud import CLOUD, INSTANCES
-from nornir_stack.tasks.openstack.nova.migrate import enable_node
-from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
-from nornir_stack.tasks.openstack.upkeep.instances import compute_problems, instance_problems, start_instances
+from nornir_stack.tasks.openstack.upkeep.instances import (
+    instances_run,
+    refill_nodes,
+)
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
 from nornir_stack.tasks.vm.hypervisor.guests import start_vms
 
 _MACHINES = shell_hosts - INSTANCES
-_RETURN_SECONDS = 900.0  # for Ceph, and for the APIs
+_RETURN_SECONDS = 900.0  # for Ceph
 _SETTLE_SECONDS = 120.0
 
 
@@ -77,46 +75,40 @@ def end_outage(run: Run, *, outage: Outage) -> None:
     services.require_all()
     start_services(run, services)
     if outage.in_turn:
-        _return_to_service(run, stopped)
+        _return_to_service(run, outage.hosts)
     _start_instances(run, outage)
 
     # The note goes before the last checks. Otherwise one instance that cannot start would block all later patching.
     run.stage("delete note", [delete_note], machine)
     if outage.instances:
-        run_again = Check(list_compute_nodes, partial(instance_problems, ids=outage.instances), CLOUD, timeout=_SETTLE_SECONDS)
-        run.stage("check instances", [], CLOUD, after=run_again)
-    no_failures = Check(pending_updates, partial(unit_problems, known=outage.failed_units), stopped, timeout=_SETTLE_SECONDS)
+        run.stage("check instances", [], CLOUD, after=instances_run(outage.instances, timeout=_SETTLE_SECONDS))
+    no_failures = Check(patch_state, partial(unit_problems, known=outage.failed_units), stopped, timeout=_SETTLE_SECONDS)
     run.stage("check services", [wait_for_boot], hosts(outage.machine, *outage.instance_hosts), after=no_failures)
     if outage.in_turn:
         run.stage("wait for redundancy", [], machine, after=full_redundancy(run.inventory))
 
 
-def _return_to_service(run: Run, stopped: Selector) -> None:
+def _return_to_service(run: Run, stopped: Collection[str]) -> None:
     """Give clients to the database member and to the load balancer again. The machine may not have rebooted."""
-    stages = [return_to_service(name) for name in (stopped & DB).resolve(run.inventory)]
-    stages += [share_virtual_ip(name) for name in (stopped & LOADBALANCER).resolve(run.inventory)]
+    stages: list[Stage] = []
+    for upkeep, members in reversed(upkeep_in(run.inventory).values()):
+        stages += [stage for name in members if name in stopped for stage in upkeep.rejoin(name)]
     if stages:
         run.include(Chain("return to service", *stages))
 
 
 def _start_instances(run: Run, outage: Outage) -> None:
     """Wait for the cloud, start the instances, and then a database cluster that consists of them."""
-    if outage.compute_nodes:
-        is_up = Check(list_compute_nodes, partial(compute_problems, names=outage.compute_nodes), CLOUD, timeout=_RETURN_SECONDS)
-        run.stage("wait for the cloud", [], CLOUD, after=is_up)
-    if outage.disabled_nodes:
-        run.stage("enable", [bind(enable_node, node=name) for name in outage.disabled_nodes], CLOUD)
-    if outage.instances:
-        run.stage("start instances", [bind(start_instances, ids=outage.instances)], CLOUD, retries=2)
+    refill_nodes(run, outage.compute_nodes, enable=outage.disabled_nodes, start=outage.instances)
     if members := (hosts(*outage.instance_hosts) & DB).resolve(run.inventory):
         run.stage("wait for members", [wait_for_boot], hosts(*members))
         run.include(recover())
 
 
-def unit_problems(survey: Survey[PendingUpdates], *, known: Collection[str]) -> list[str]:
+def unit_problems(survey: Survey[PatchState], *, known: Collection[str]) -> list[str]:
     """List the units that have failed, except the `known` ones (`HOST:UNIT`)."""
     problems = survey.missing_problems()
-    for host, updates in survey.items():
-        failed = [unit for unit in updates.failed_units if f"{host}:{unit}" not in known]
+    for host, state in survey.items():
+        failed = [unit for unit in state.failed_units if f"{host}:{unit}" not in known]
         problems += [f"{host}: {unit} failed. Read its log: journalctl -u {unit}." for unit in failed]
     return problems

@@ -19,7 +19,6 @@ from nornir_stack.settings import (
     join_path,
     matching,
 )
-from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.text import did_you_mean
 
 RotationLabel = Annotated[str, matching(r"[a-z0-9][a-z0-9-]*", "a label: lower-case letters, digits and -")]  # a file name
@@ -97,9 +96,8 @@ class Rotation:
     keep: PositiveInt = 5
 
 
-# Logs of OpenStack and of the services that it needs, for Debian and Red Hat. virtlogd rotates the console logs of VMs.
+# For Debian and Red Hat. The roles of the inventory add theirs. virtlogd rotates the console logs of VMs.
 _PATHS = (
-    *(service.logs for service in SERVICES.values()),
     "/var/log/mongodb/*.log",
     "/var/log/openvswitch/*.log",
     "/var/log/rabbitmq/*.log",

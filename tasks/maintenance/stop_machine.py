@@ -2,10 +2,9 @@
 
 from nornir_stack import Chain, OpenStackClient, Run, Survey, UsageError, chain, hosts, shell_hosts
 from nornir_stack.tasks.maintenance.outage.in_turn import describe_interruption, leave_service, plan_turn
-from nornir_stack.tasks.maintenance.outage.note import read_note
-from nornir_stack.tasks.maintenance.outage.plan import Outage
+from nornir_stack.tasks.maintenance.outage.note import Outage, read_note
 from nornir_stack.tasks.maintenance.outage.steps import describe_unfinished, leave_note, stop_vms
-from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
+from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
 from nornir_stack.tasks.maintenance.power import power_off
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines, require_machine
@@ -41,7 +40,7 @@ def stop_machine(run: Run, *, machine: str, interrupt: bool = False) -> None:
     run.conclude(f"{machine} is switching off. When it has booted again, run maintenance.resume.")
 
 
-def _read_hosts(run: Run, machine: str) -> Survey[PendingUpdates]:
+def _read_hosts(run: Run, machine: str) -> Survey[PatchState]:
     """Return the state of all hosts. Refuse if one is off or out of service already, or if the command would end with the machine."""
     notes = run.read(read_note, CLOUD_HOSTS, name="hosts")
     run.refuse(notes.describe_missing(host, "A machine stops only while all of them run.") for host in notes.missing)
@@ -49,7 +48,7 @@ def _read_hosts(run: Run, machine: str) -> Survey[PendingUpdates]:
     resting = [host for host, outage in notes.items() if outage]
     run.refuse([f"{host} is still out of service. Run maintenance.resume first." for host in resting], run="maintenance.resume")
 
-    before = run.read(pending_updates, shell_hosts, name="services", allow_missing=True)
+    before = run.read(patch_state, shell_hosts, name="services", allow_missing=True)
     run.refuse(before.describe_missing(host) for host in before.missing if host in notes)
     if before[machine].is_this_machine:
         run.refuse([f"This command runs on {machine}, and would end with it. Run it on another computer."])

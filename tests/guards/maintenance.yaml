@@ -8,17 +8,40 @@ dangerous:
       - tests/unit/maintenance/test_patch.py
       - tests/unit/maintenance/test_outage.py
       - tests/unit/test_cluster.py
-  tasks/maintenance/patch_plan.py:
+  tasks/maintenance/patching/plan.py:
     danger: Decides which hosts are patched, and in which order.
     tests:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
       - tests/unit/maintenance/test_outage.py
-  tasks/maintenance/patch_steps.py:
+  tasks/maintenance/patching/steps.py:
     danger: Takes members and load balancers out of service.
     tests:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
+  tasks/galera/steps/upkeep.py:
+    danger: Drains, stops and restarts a member for its upgrade.
+    tests:
+      - tests/unit/maintenance/test_patch_guards.py
+      - tests/unit/maintenance/test_patch.py
+      - tests/unit/maintenance/test_in_turn.py
+      - tests/unit/maintenance/test_check_health.py
+  tasks/loadbalancer/upkeep.py:
+    danger: Stops keepalived for an upgrade.
+    tests:
+      - tests/unit/maintenance/test_patch_guards.py
+      - tests/unit/maintenance/test_patch.py
+  tasks/openstack/upkeep/needs.py:
+    danger: Decides whether a host of a cloud reboots without a question.
+    tests:
+      - tests/unit/maintenance/test_outage.py
+      - tests/unit/maintenance/test_in_turn.py
+  tasks/maintenance/outage/compute_nodes.py:
+    danger: Reboots compute nodes.
+    tests:
+      - tests/unit/maintenance/test_patch_guards.py
+      - tests/unit/maintenance/test_outage.py
+      - tests/unit/maintenance/test_in_turn.py
   tasks/maintenance/stop_machine.py:
     danger: Takes a machine out of its clusters, and switches it off.
     tests:
@@ -54,6 +77,8 @@ dangerous:
   tasks/openstack/upkeep/instances.py:
     danger: Stops instances.
     tests:
+      - tests/unit/maintenance/test_in_turn.py
+      - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_outage.py
       - tests/unit/site/test_replace_machine.py
   tasks/vm/hypervisor/guests.py:
@@ -64,12 +89,12 @@ dangerous:
     danger: Keeps Ceph from replacing a lost OSD.
     tests:
       - tests/unit/maintenance/test_outage.py
-  tasks/maintenance/upgrade_host.py:
-    danger: Upgrades packages, reboots a host, restarts a member, and stops keepalived.
+  tasks/maintenance/patching/upgrade_host.py:
+    danger: Upgrades packages, and reboots a host.
     tests:
       - tests/unit/maintenance/test_outage.py
       - tests/unit/maintenance/test_patch_guards.py
-  tasks/maintenance/pending_updates.py:
+  tasks/maintenance/patching/state.py:
     danger: Reads the role and the state that decide how a host is patched.
     tests:
       - tests/unit/maintenance/test_outage.py

@@ -17,7 +17,7 @@ from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.member.declared import DB as DB_ROLE
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.maintenance.patch import patch
-from nornir_stack.tasks.maintenance.pending_updates import pending_updates
+from nornir_stack.tasks.maintenance.patching.state import patch_state
 from nornir_stack.tasks.maintenance.power import shutdown, startup
 from nornir_stack.tasks.maintenance.service_state import service_state
 from tests.integration import security_updates, usermode
@@ -88,9 +88,9 @@ def test_member_reboots_if_its_packages_need_it(nr: Nornir, machine: subprocess.
     """
     formed = deploy().run(nr)
     assert formed.ok, problem(formed)
-    before = survey(nr, pending_updates, shell_hosts)
+    before = survey(nr, patch_state, shell_hosts)
     starts = survey(nr, member_status, DB_ROLE)
-    assert not any(one.packages or one.reboot_reason for _, one in before.items()), before
+    assert not any(one.updates.packages or one.updates.reboot_reason for _, one in before.items()), before
     said(nr, security_updates.MAKE, security_updates.ASKS_FOR_A_BOOT)
 
     plan = patch().run(nr, dry_run=True)
@@ -98,9 +98,9 @@ def test_member_reboots_if_its_packages_need_it(nr: Nornir, machine: subprocess.
     assert "1 update" in plan.to_json()
     done = patch().run(nr)
     assert done.ok, problem(done)
-    now = survey(nr, pending_updates, shell_hosts)
+    now = survey(nr, patch_state, shell_hosts)
     assert [name for name in MEMBERS if now[name].boot_id != before[name].boot_id] == ["db3"]
-    assert now["db3"].reboot_reason == ""
+    assert now["db3"].updates.reboot_reason == ""
     assert machine.poll() is None
     members = survey(nr, member_status, DB_ROLE)
     assert all(members[name].synced for name in MEMBERS)

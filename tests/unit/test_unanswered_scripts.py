@@ -7,7 +7,7 @@ from nornir_stack.tasks.maintenance.health.checks.ovs_ports import OVS_PORTS
 from nornir_stack.tasks.maintenance.health.checks.rabbitmq import RABBITMQ
 from nornir_stack.tasks.maintenance.health.checks.units import UNITS
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE
-from nornir_stack.tasks.maintenance.pending_updates import _PROBE, parse_pending_updates
+from nornir_stack.tasks.maintenance.patching.state import _PROBE, parse_patch_state
 from nornir_stack.tasks.maintenance.power import _LIST_VMS
 from nornir_stack.tasks.openstack.nova.compute_node import _OWNERS
 from tests import ROOT
@@ -72,10 +72,10 @@ def test_a_health_check_names_its_silent_program(shell, program, check) -> None:
 def test_a_broken_dnf_is_not_up_to_date(shell) -> None:
     script = _PROBE.replace("has apt-get", "false")
     shell.replace("dnf", "echo sudo.x86_64 1.9 baseos; exit 100")
-    assert parse_pending_updates(run(shell, script).stdout).packages == ("sudo 1.9",)
+    assert parse_patch_state(run(shell, script).stdout).updates.packages == ("sudo 1.9",)
     shell.replace("dnf", "exit 1")
     with pytest.raises(RefusedError, match="cannot list updates"):
-        parse_pending_updates(run(shell, script).stdout)
+        parse_patch_state(run(shell, script).stdout)
 
 
 def test_a_kernel_without_ipv6_has_no_rules_for_it(shell) -> None:

@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 
+from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, Secret, read_script, sh
-from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.maintenance.archives.status import CONTENT, tar_paths
+from nornir_stack.tasks.maintenance.roles import upkeep_of
 from nornir_stack.tasks.maintenance.settings import Archive
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.packages import packages
@@ -154,3 +155,10 @@ def delete_archives(task: Task, *, paths: Sequence[str], fresh: Sequence[str] = 
 def incoming_folder(folder: str) -> str:
     """Return the folder of an archive before its verification."""
     return f"{folder}/{INCOMING}"
+
+
+def transfer_address(inventory: Inventory, name: str) -> str:
+    """Return the address at which other hosts reach a host: that of a role, else the hostname."""
+    host = inventory.hosts[name]
+    addresses = [upkeep.address(inventory, name) for upkeep in upkeep_of(host).values() if upkeep.address]
+    return next(iter(addresses), host.hostname or name)

@@ -2,11 +2,13 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, cast
+from typing import Any, Literal, cast
 
+from nornir_stack import Node
 from nornir_stack.tasks.maintenance.health.trends import Sample
 from nornir_stack.tasks.maintenance.settings import Care
-from nornir_stack.tasks.system.upkeep import HealthProblem, Severity
+
+type Severity = Literal["severe", "warning"]
 
 
 class Sections(dict[str, str]):
@@ -14,6 +16,15 @@ class Sections(dict[str, str]):
 
     def __missing__(self, name: str) -> str:
         return ""
+
+
+@dataclass(frozen=True)
+class HealthProblem:
+    """A problem that an operator should know. `subject` is a word or two, such as `disk /var`. `text` is a sentence."""
+
+    severity: Severity
+    subject: str
+    text: str
 
 
 @dataclass(frozen=True)
@@ -34,6 +45,7 @@ class HealthCheck[T]:
         name: The name of the check, and of the first section of its output.
         script: Shell code that prints what the check needs. It runs in a subshell, with the functions of `prelude.sh`.
         parse: Reads the output of the script.
+        follow_up: Reads the result in another round trip instead, if the script has printed anything.
         find_problems: Compares the result with the limits of the inventory.
         gauges: Values for Prometheus.
         argument: `$1` of the script.
@@ -42,6 +54,7 @@ class HealthCheck[T]:
     name: str
     script: str
     parse: Callable[[Sections], T]
+    follow_up: Callable[[Node], T] | None = None
     find_problems: Callable[[T, Context], Iterable[HealthProblem]]
     gauges: Callable[[T], Iterable[Gauge]] = lambda _: ()
     argument: Callable[[Care], str] = lambda _: ""

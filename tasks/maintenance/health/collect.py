@@ -1,17 +1,17 @@
-"""Run all health checks on a host, in one round trip."""
+"""Run all health checks on a host, in one round trip. A monitor of Ceph needs a second one."""
 
 import time
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from nornir_stack import Node, read_script, sh
-from nornir_stack.tasks.maintenance.health.check import Context, Readings, Sections
+from nornir_stack.tasks.maintenance.health.check import Context, HealthProblem, Readings, Sections
 from nornir_stack.tasks.maintenance.health.checks import CHECKS
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS
 from nornir_stack.tasks.maintenance.health.checks.logs import LOGS
 from nornir_stack.tasks.maintenance.health.checks.memory import MEMORY
 from nornir_stack.tasks.maintenance.health.trends import Sample
 from nornir_stack.tasks.maintenance.settings import Care
-from nornir_stack.tasks.system.upkeep import HealthProblem
 from nornir_stack.text import parse_lists
 
 PRELUDE = read_script("prelude.sh")
@@ -26,7 +26,10 @@ def read_health(node: Node, care: Care) -> Readings:
     arguments = [word for check in CHECKS for word in (check.name, check.argument(care))]
     sent = time.time()
     output = node.read(sh(_SCRIPT, *arguments, label="health checks"), timeout=_SECONDS)
-    return parse_readings(output.stdout, output.stderr, sent=sent, received=time.time())
+    readings = parse_readings(output.stdout, output.stderr, sent=sent, received=time.time())
+    sections = parse_sections(output.stdout)
+    later = {check.name: check.follow_up(node) for check in CHECKS if check.follow_up and sections[check.name]}
+    return replace(readings, values={**readings.values, **later})
 
 
 def parse_sections(text: str) -> Sections:

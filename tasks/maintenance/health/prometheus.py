@@ -3,9 +3,8 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from nornir_stack.tasks.maintenance.health.check import Gauge, Readings
+from nornir_stack.tasks.maintenance.health.check import Gauge, HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.checks import CHECKS
-from nornir_stack.tasks.system.upkeep import HealthProblem
 
 
 def format_metrics(readings: Readings, problems: Sequence[HealthProblem], *, host: str) -> str:

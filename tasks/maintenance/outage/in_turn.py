@@ -3,14 +3,11 @@
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from nornir_stack import Chain, Cluster, RefusedError, Run, Stage, Survey, bind, chain, hosts
-from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack import Chain, Cluster, RefusedError, Run, Stage, Survey, chain, hosts
+from nornir_stack.tasks.maintenance.outage.note import Outage
 from nornir_stack.tasks.maintenance.outage.plan import (
-    Outage,
     command_blockers,
     hosts_on,
-    instance_blockers,
     majority_blockers,
     own_cluster_blockers,
     plan_outage,
@@ -24,25 +21,19 @@ from nornir_stack.tasks.maintenance.outage.steps import (
     stop_vms_and_reboot,
     with_state_before,
 )
-from nornir_stack.tasks.maintenance.patch_steps import release_virtual_ip, stop_for_update
-from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates
+from nornir_stack.tasks.maintenance.patching.state import PatchState
 from nornir_stack.tasks.maintenance.resume import left_out_blockers
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.nova.migrate import disable_node
-from nornir_stack.tasks.openstack.nova.node_rules import drain_blockers, require_compute_nodes
-from nornir_stack.tasks.openstack.nova.node_status import list_compute_nodes
-from nornir_stack.tasks.openstack.nova.nodes import drain_node
 from nornir_stack.tasks.openstack.topology import COMPUTE
-from nornir_stack.tasks.openstack.upkeep.instances import stop_instances
+from nornir_stack.tasks.openstack.upkeep.instances import empty_nodes, plan_nodes
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
 from nornir_stack.tasks.vm.hypervisor.guests import active_vms
-from nornir_stack.text import join_words
 
 
 def reboot_in_turn(
-    run: Run, machine: str, reason: str, before: Survey[PendingUpdates], *, agreed: Collection[str], clusters: Sequence[Cluster]
+    run: Run, machine: str, reason: str, before: Survey[PatchState], *, agreed: Collection[str], clusters: Sequence[Cluster]
 ) -> list[str]:
     """Move all work away from a machine, reboot it, and wait for full redundancy. Return the hosts that boot.
 
@@ -89,7 +80,7 @@ def describe_interruption(outage: Outage, obstacles: Sequence[str], cloud_hosts:
     return " ".join(sentences)
 
 
-def plan_turn(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequence[Cluster]) -> tuple[Outage, list[str]]:
+def plan_turn(run: Run, machine: str, before: Survey[PatchState], clusters: Sequence[Cluster]) -> tuple[Outage, Sequence[str]]:
     """Find out what stops with a machine. Also return why its instances cannot migrate, if that is so.
 
     Raises:
@@ -100,16 +91,8 @@ def plan_turn(run: Run, machine: str, before: Survey[PendingUpdates], clusters: 
     answers.require_all()
     vms = answers[machine]
     names = (hosts(*hosts_on(machine, vms, inventory)) & COMPUTE).resolve(inventory)
-    cloud = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="instances", allow_missing=True))
-    if unknown := [name for name in names if not cloud.find(name)]:
-        raise RefusedError(f"Nova does not have a compute node {join_words(unknown)}. Run site.deploy_cloud.")
-    nodes = [node for node in cloud.nodes if node.host in names]
-    obstacles = [blocker for name in names for blocker in drain_blockers(cloud, name)]
-
-    outage = plan_outage(machine, vms, nodes, inventory)
-    outage = replace(outage, in_turn=True, disabled_nodes=[node.host for node in nodes if node.enabled])
-    if not obstacles:
-        outage = replace(outage, instances={}, instance_hosts=[])
+    nodes = plan_nodes(run, names, may_migrate=True)
+    outage = replace(plan_outage(machine, vms, nodes, inventory), in_turn=True, disabled_nodes=nodes.enabled)
     stopping = [*outage.hosts, *outage.instance_hosts]
     own_clusters = [cluster for cluster in clusters if cluster not in cloud_clusters(inventory)]
     if blockers := majority_blockers(stopping, inventory) + own_cluster_blockers(stopping, inventory, own_clusters):
@@ -117,12 +100,12 @@ def plan_turn(run: Run, machine: str, before: Survey[PendingUpdates], clusters: 
     blockers = [
         *left_out_blockers(run, outage),
         *vm_blockers(vms, is_compute=before[machine].is_compute),
-        *(instance_blockers(nodes) if obstacles else ()),
+        *nodes.blockers,
         *command_blockers(outage, before),
     ]
     if blockers:
         raise RefusedError(f"{' '.join(blockers)} Then run the command again.")
-    return with_state_before(run, outage, before), obstacles
+    return with_state_before(run, outage, before), nodes.obstacles
 
 
 @chain("reboot", hosts=hosts())
@@ -136,16 +119,12 @@ def _reboot(run: Run, *, outage: Outage, migrates: bool, is_this_machine: bool) 
 def leave_service(run: Run, outage: Outage, *, migrates: bool) -> None:
     """Move the instances and the clients away. The other services of a control VM leave their clusters when it shuts down."""
     if migrates:
-        for name in outage.compute_nodes:
-            run.include(drain_node(node=name))
-    elif outage.disabled_nodes:
-        run.stage("disable", [bind(disable_node, node=name) for name in outage.disabled_nodes], CLOUD)
-    if outage.instances:
-        run.stage("stop instances", [bind(stop_instances, ids=outage.instances)], CLOUD)
+        empty_nodes(run, drain=outage.compute_nodes)
+    else:
+        empty_nodes(run, disable=outage.disabled_nodes, stop=outage.instances)
 
-    stopping = hosts(*outage.hosts)
-    stages: list[Stage] = [release_virtual_ip(name) for name in (stopping & LOADBALANCER).resolve(run.inventory)]
-    for name in (stopping & DB).resolve(run.inventory):
-        stages += stop_for_update(name)
+    stages: list[Stage] = []
+    for upkeep, members in upkeep_in(run.inventory).values():
+        stages += [stage for name in members if name in outage.hosts for stage in upkeep.leave(name)]
     if stages:
         run.include(Chain("leave service", *stages))

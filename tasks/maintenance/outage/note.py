@@ -4,14 +4,14 @@ import getpass
 import posixpath
 import shlex
 import sys
-from dataclasses import asdict
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.maintenance.outage.plan import Outage
 
 NOTE_FILE = "/var/lib/nornir-stack/outage.json"
 _FORMAT = StoredFormat("the note of an outage")
@@ -34,6 +34,42 @@ SuccessExitStatus=3
 [Install]
 WantedBy=multi-user.target
 """
+
+
+@dataclass(frozen=True, kw_only=True)
+class Outage:
+    """What stops for the reboot of a machine. The machine stores this until all of it runs again.
+
+    Attributes:
+        hosts: The machine, and those of its running VMs that are hosts of the inventory.
+        vms: All its running VMs, without the instances.
+        compute_nodes: The compute nodes whose instances stop.
+        instances: The running ones among these: ID to name.
+        instance_hosts: Those of the instances that are hosts of the inventory.
+        ceph_host: The host that sets Ceph's flag noout. Empty if Ceph continues, or if an operator has set the flag.
+        failed_units: `HOST:UNIT` of the units that had failed before.
+        in_turn: The other machines keep the cloud working meanwhile.
+        disabled_nodes: The compute nodes that were enabled, and get no instances until the end.
+    """
+
+    machine: str
+    hosts: Sequence[str]
+    vms: Sequence[str] = ()
+    compute_nodes: Sequence[str] = ()
+    instances: Mapping[str, str] = field(default_factory=dict)
+    instance_hosts: Sequence[str] = ()
+    ceph_host: str = ""
+    failed_units: Sequence[str] = ()
+    in_turn: bool = False
+    disabled_nodes: Sequence[str] = ()
+
+    def __str__(self) -> str:
+        parts = [f"all services of {self.machine}"]
+        if self.vms:
+            parts.append(f"VMs: {', '.join(self.vms)}")
+        if self.instances:
+            parts.append(f"instances: {', '.join(sorted(self.instances.values()))}")
+        return "; ".join(parts)
 
 
 def read_note(task: Task) -> Result[Outage | None]:

@@ -2,22 +2,15 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from nornir_stack import Chain, Cluster, RefusedError, Run, Selector, Survey, bind, chain, hosts
+from nornir_stack import Chain, Cluster, RefusedError, Run, Survey, chain, hosts
 from nornir_stack.tasks.ceph.parts.health import service_problems as ceph_problems
 from nornir_stack.tasks.ceph.parts.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.steps.shutdown import require_database_can_stop, stop_database
 from nornir_stack.tasks.maintenance.outage.in_turn import reboot_in_turn
-from nornir_stack.tasks.maintenance.outage.plan import (
-    Outage,
-    command_blockers,
-    hosts_on,
-    instance_blockers,
-    plan_outage,
-    quorum_blockers,
-    vm_blockers,
-)
+from nornir_stack.tasks.maintenance.outage.note import Outage
+from nornir_stack.tasks.maintenance.outage.plan import command_blockers, hosts_on, plan_outage, quorum_blockers, vm_blockers
 from nornir_stack.tasks.maintenance.outage.steps import (
     BY_HAND,
     describe_unfinished,
@@ -26,21 +19,17 @@ from nornir_stack.tasks.maintenance.outage.steps import (
     stop_vms_and_reboot,
     with_state_before,
 )
-from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, pending_updates
+from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
 from nornir_stack.tasks.maintenance.power import stop_services
 from nornir_stack.tasks.maintenance.resume import left_out_blockers
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE
-from nornir_stack.tasks.openstack.upkeep.instances import stop_instances
+from nornir_stack.tasks.openstack.upkeep.instances import NodePlan, empty_nodes, plan_nodes
 from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines
 from nornir_stack.tasks.vm.hypervisor.guests import active_vms
-from nornir_stack.text import join_words
 
 
 def reboot_machines(
-    run: Run, machines: Sequence[str], before: Survey[PendingUpdates], *, agreed: Collection[str], clusters: Sequence[Cluster]
+    run: Run, machines: Sequence[str], before: Survey[PatchState], *, agreed: Collection[str], clusters: Sequence[Cluster]
 ) -> set[str]:
     """Reboot those of the machines that need it, or warn that their reboot is pending. Return the hosts that boot.
 
@@ -50,12 +39,12 @@ def reboot_machines(
         agreed: The machines for which the operator is not asked.
         clusters: The operator's own clusters.
     """
-    survey = run.read(pending_updates, hosts(*machines), name="new reboots")
+    survey = run.read(patch_state, hosts(*machines), name="new reboots")
     survey.require_all()
-    waiting = [host for host, updates in survey.items() if updates.reboot_reason]
+    waiting = [host for host, state in survey.items() if state.updates.reboot_reason]
     waiting.sort(key=lambda host: not survey[host].is_hypervisor)  # its VMs boot with it
 
-    reasons = {machine: survey[machine].reboot_reason for machine in waiting}
+    reasons = {machine: survey[machine].updates.reboot_reason for machine in waiting}
     redundant = redundant_machines(run.inventory)
     others = {machine: reason for machine, reason in reasons.items() if machine not in redundant}
     in_turn = [machine for machine in waiting if machine in redundant]
@@ -74,7 +63,7 @@ def reboot_machines(
 def _reboot_with_outage(
     run: Run,
     reasons: Mapping[str, str],
-    before: Survey[PendingUpdates],
+    before: Survey[PatchState],
     *,
     agreed: Collection[str],
     clusters: Sequence[Cluster],
@@ -104,7 +93,7 @@ def _reboot_with_outage(
     return booting
 
 
-def _plan(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequence[Cluster]) -> Outage:
+def _plan(run: Run, machine: str, before: Survey[PatchState], clusters: Sequence[Cluster]) -> Outage:
     """Find out what stops with a machine.
 
     Raises:
@@ -115,8 +104,10 @@ def _plan(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequ
     answers.require_all()
     vms = answers[machine]
     stopping = hosts(*hosts_on(machine, vms, run.inventory))
+    has_ceph = (stopping & CEPH).resolve(run.inventory)
+    names = (COMPUTE if has_ceph else stopping & COMPUTE).resolve(run.inventory)  # without Ceph, all instances lose their disks
     try:
-        nodes = _read_compute_nodes(run, stopping)
+        nodes = plan_nodes(run, names, may_migrate=False) if names else NodePlan()
     except RefusedError as error:
         raise RefusedError(f"Its instances are unknown. {error} {by_hand}") from None
     outage = plan_outage(machine, vms, nodes, run.inventory)
@@ -126,28 +117,15 @@ def _plan(run: Run, machine: str, before: Survey[PendingUpdates], clusters: Sequ
     blockers = [
         *left_out_blockers(run, outage),
         *vm_blockers(vms, is_compute=before[machine].is_compute),
-        *instance_blockers(nodes),
+        *nodes.blockers,
         *command_blockers(outage, before),
     ]
-    has_ceph = (stopping & CEPH).resolve(run.inventory)
     if has_ceph and (problems := ceph_problems(run.read(cluster_state, CEPH, name="Ceph", allow_missing=True))):
         blockers += [*problems, "ceph.status shows how to repair Ceph."]
     if blockers:
         raise RefusedError(f"{' '.join(blockers)} Then run maintenance.patch again.")
 
     return with_state_before(run, outage, before)
-
-
-def _read_compute_nodes(run: Run, stopping: Selector) -> list[ComputeNode]:
-    """List the compute nodes whose instances must stop. If Ceph stops, all instances lose their disks."""
-    has_ceph = bool((stopping & CEPH).resolve(run.inventory))
-    names = (COMPUTE if has_ceph else stopping & COMPUTE).resolve(run.inventory)
-    if not names:
-        return []
-    cloud = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="instances", allow_missing=True))
-    if unknown := [name for name in names if not cloud.find(name)]:
-        raise RefusedError(f"Nova does not have a compute node {join_words(unknown)}.")
-    return [node for node in cloud.nodes if node.host in names]
 
 
 @chain("reboot", hosts=hosts())
@@ -161,7 +139,6 @@ def _reboot(run: Run, *, outage: Outage, is_this_machine: bool) -> None:
 
     if instances_have_database:
         run.include(stop_database())
-    if outage.instances:
-        run.stage("stop instances", [bind(stop_instances, ids=outage.instances)], CLOUD)
+    empty_nodes(run, stop=outage.instances)
     stop_services(run, hosts(*outage.hosts), database=has_database)
     stop_vms_and_reboot(run, outage, is_this_machine=is_this_machine)

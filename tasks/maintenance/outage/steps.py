@@ -6,11 +6,10 @@ from dataclasses import replace
 from nornir_stack import Run, Survey, bind, hosts
 from nornir_stack.tasks.ceph.parts.noout import has_noout, set_noout
 from nornir_stack.tasks.ceph.settings import CEPH
-from nornir_stack.tasks.maintenance.outage.note import UNIT, resume_at_boot, write_note
-from nornir_stack.tasks.maintenance.outage.plan import Outage
-from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates
+from nornir_stack.tasks.maintenance.outage.note import UNIT, Outage, resume_at_boot, write_note
+from nornir_stack.tasks.maintenance.patching.state import PatchState
+from nornir_stack.tasks.maintenance.patching.upgrade_host import reboot_after_exit, reboot_host
 from nornir_stack.tasks.maintenance.resume import end_outage
-from nornir_stack.tasks.maintenance.upgrade_host import reboot_after_exit, reboot_host
 from nornir_stack.tasks.vm.hypervisor.guests import shut_down_vms
 
 BY_HAND = "Run maintenance.shutdown, reboot {}, and run maintenance.startup."
@@ -25,7 +24,7 @@ def is_agreed(run: Run, machine: str, effect: str, agreed: Collection[str]) -> b
     return False
 
 
-def with_state_before(run: Run, outage: Outage, before: Survey[PendingUpdates]) -> Outage:
+def with_state_before(run: Run, outage: Outage, before: Survey[PatchState]) -> Outage:
     """Add what must be as before when the outage ends: Ceph's flag, and the failed units."""
     if ceph_hosts := (hosts(*outage.hosts) & CEPH).resolve(run.inventory):
         flags = run.read(has_noout, hosts(ceph_hosts[0]), name="flags of Ceph", allow_missing=True)
@@ -33,8 +32,8 @@ def with_state_before(run: Run, outage: Outage, before: Survey[PendingUpdates]) 
         if not flags[ceph_hosts[0]]:
             outage = replace(outage, ceph_host=ceph_hosts[0])
     failed_units = []
-    for host, updates in before.items():
-        failed_units += [f"{host}:{unit}" for unit in updates.failed_units]
+    for host, state in before.items():
+        failed_units += [f"{host}:{unit}" for unit in state.failed_units]
     return replace(outage, failed_units=failed_units)
 
 

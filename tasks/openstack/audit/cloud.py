@@ -11,11 +11,11 @@ from nornir_stack.tasks.openstack.audit.listeners import find_undeclared, read_l
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
 from nornir_stack.tasks.openstack.topology import CONTROLLER, controller_settings
-from nornir_stack.tasks.system.upkeep import Findings, unchecked_hosts
+from nornir_stack.tasks.system.upkeep import Finding, unchecked_hosts
 from nornir_stack.text import join_words
 
 
-def audit_cloud(run: Run, findings: Findings, known_ports: Callable[[Host], Collection[int]]) -> list[str]:
+def audit_cloud(run: Run, findings: list[Finding], known_ports: Callable[[Host], Collection[int]]) -> list[str]:
     """Add the findings about a cloud, and return what was tried. `known_ports` are those of programs outside the cloud."""
     if not _has_own_cloud(run.inventory):
         return []
@@ -30,14 +30,14 @@ def _has_own_cloud(inventory: Inventory) -> bool:
     )
 
 
-def _audit_ports(run: Run, findings: Findings, known_ports: Callable[[Host], Collection[int]]) -> str:
+def _audit_ports(run: Run, findings: list[Finding], known_ports: Callable[[Host], Collection[int]]) -> str:
     """Add the findings about ports, and return what was tried."""
     inventory = run.inventory
     listeners = run.read(read_listeners, CLOUD_HOSTS, name="ports", allow_missing=True)
     findings += unchecked_hosts(listeners.missing)
     for name, found in listeners.items():
         known = known_ports(inventory.hosts[name])
-        findings += [(name, problem) for problem in find_undeclared(inventory, name, found, known)]
+        findings += find_undeclared(inventory, name, found, known)
 
     positions = reach.plan_positions(inventory, dict(listeners))
     attempts = 0
@@ -53,11 +53,11 @@ def _audit_ports(run: Run, findings: Findings, known_ports: Callable[[Host], Col
     return f"Tried {attempts} connections from {join_words(titles)}." if titles else "No other host could try the ports."
 
 
-def _audit_settings(run: Run, findings: Findings) -> str:
+def _audit_settings(run: Run, findings: list[Finding]) -> str:
     """Add the findings of the Security Guide, and return its score."""
     controllers = run.read(guide.run_checklist, CONTROLLER, name="Security Guide", allow_missing=True)
     findings += unchecked_hosts(controllers.missing)
     for name, outcomes in controllers.items():
-        findings += [(name, problem) for problem in guide.find_problems(outcomes)]
+        findings += guide.find_problems(name, outcomes)
         return guide.describe_score(outcomes)
     return "The checks of the Security Guide did not run."

@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.permissions import DASHBOARD_SETTINGS, read_permissions, wanted_permissions
 from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.upkeep import HealthProblem
+from nornir_stack.tasks.system.upkeep import Finding
 from nornir_stack.text import join_words
 
 Option = Callable[[str, str, str], str]  # section, name and default, to the value in lower case
@@ -126,11 +126,11 @@ def _check_dashboard(node: Node, topology: Topology) -> Iterator[Outcome]:
     yield Outcome("Dashboard-10", "a password_validator is set", settings["password_validator"] not in {None, ".*"})
 
 
-def find_problems(outcomes: Sequence[Outcome]) -> list[HealthProblem]:
+def find_problems(host: str, outcomes: Sequence[Outcome]) -> list[Finding]:
     """Return a warning for each failed check that an operator can repair."""
     remedy = "Remove your own value, if you have set one. Run openstack.deploy."
     return [
-        HealthProblem("warning", outcome.check, f"The Security Guide asks that {outcome.rule}. {remedy}")
+        Finding("warning", host, outcome.check, f"The Security Guide asks that {outcome.rule}. {remedy}")
         for outcome in outcomes
         if not outcome.passed and not outcome.excuse
     ]

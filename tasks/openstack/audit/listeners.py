@@ -10,7 +10,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, login_parameters, sh
 from nornir_stack.tasks.galera.backups import binlog_stream
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, parse_address
-from nornir_stack.tasks.system.upkeep import HealthProblem
+from nornir_stack.tasks.system.upkeep import Finding
 
 _READ = "ss -Htulnp && echo ---- && ip -o address show scope global"
 _PROGRAM = re.compile(r'users:\(\("([^"]*)"')
@@ -64,7 +64,7 @@ def parse_listeners(text: str) -> HostListeners:
     return HostListeners(tuple(dict.fromkeys(listeners)), tuple(own))
 
 
-def find_undeclared(inventory: Inventory, name: str, found: HostListeners, known_ports: Collection[int]) -> list[HealthProblem]:
+def find_undeclared(inventory: Inventory, name: str, found: HostListeners, known_ports: Collection[int]) -> list[Finding]:
     """Report each socket that no role of the host declares. The library's firewall does not close such a port."""
     ports = host_ports(inventory, inventory.hosts[name])
     expected = {*known_ports, login_parameters(inventory.hosts[name], "ssh")["port"] or _SSH_PORT, binlog_stream.PORT}
@@ -79,7 +79,7 @@ def find_undeclared(inventory: Inventory, name: str, found: HostListeners, known
             remedy = "Stop the program, limit it to 127.0.0.1, or add the port to maintenance.known_ports."
             if listener.program == "systemd":
                 remedy = "`systemctl list-sockets` names its unit. Disable that, or add the port to maintenance.known_ports."
-            problems.append(HealthProblem("warning", f"port {listener.port}/{listener.protocol}", f"{where} {remedy}"))
+            problems.append(Finding("warning", name, f"port {listener.port}/{listener.protocol}", f"{where} {remedy}"))
     return problems
 
 

@@ -17,7 +17,7 @@ from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
 from nornir_stack.tasks.system.firewall_backends.rules import Network
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES
-from nornir_stack.tasks.system.upkeep import HealthProblem
+from nornir_stack.tasks.system.upkeep import Finding
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings
 
 _INSTANCES, _THIS_MACHINE = "the network of instances", "this machine"
@@ -121,10 +121,8 @@ def connect(task: Task, *, position: Position) -> Result[tuple[tuple[Target, Add
     return node.result(tuple((targets[target], parse_address(source)) for target, source in found.items()))
 
 
-def judge(
-    inventory: Inventory, position: Position, connections: Sequence[tuple[Target, Address]]
-) -> list[tuple[str, HealthProblem]]:
-    """Return a finding for each address at which a connection should have failed, with its host."""
+def judge(inventory: Inventory, position: Position, connections: Sequence[tuple[Target, Address]]) -> list[Finding]:
+    """Return a finding for each address at which a connection should have failed."""
     reached = defaultdict(list)
     for target, source in connections:
         ports = host_ports(inventory, inventory.hosts[target.host])
@@ -141,7 +139,7 @@ def judge(
         text = f"{first.program} answers {client} at {address}. Run {remedy}."
         if others:
             text += f" The rules seem to be missing, because these ports answer too: {', '.join(str(other.port) for other in others)}."
-        findings.append((host, HealthProblem("severe", f"port {first.port}/tcp", text)))
+        findings.append(Finding("severe", host, f"port {first.port}/tcp", text))
     return findings
 
 

@@ -1,14 +1,104 @@
 """Stop instances before a reboot, and start them again. Both go through Nova, so that it shows their true status."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result, Survey
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, NodeInstance, join_names, list_compute_nodes
+from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind
+from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node
+from nornir_stack.tasks.openstack.nova.node_rules import drain_blockers, require_compute_nodes
+from nornir_stack.tasks.openstack.nova.node_status import (
+    ComputeNode,
+    ComputeNodes,
+    NodeInstance,
+    join_names,
+    list_compute_nodes,
+)
+from nornir_stack.tasks.openstack.nova.nodes import drain_node
+from nornir_stack.text import join_words
 
+# An instance with one of these has no process that a reboot would end.
+_OFF = frozenset({"SHUTOFF", "SUSPENDED", "SHELVED", "SHELVED_OFFLOADED", "ERROR"})
 _SETTLE_SECONDS = 600.0  # Nova gives a guest 60 seconds to shut down (shutdown_timeout), and handles many at a time
+_RETURN_SECONDS = 900.0  # for the APIs after a boot
 _START_ATTEMPTS = 3  # for a minute after the boot, Nova may still show a nova-compute as up from before
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodePlan:
+    """What happens to the instances of compute nodes that stop.
+
+    Attributes:
+        nodes: The compute nodes.
+        enabled: Those of them that get new instances.
+        instances: The running instances that must stop: ID to name.
+        obstacles: Why they cannot migrate.
+        blockers: Why they cannot stop now.
+    """
+
+    nodes: Sequence[str] = ()
+    enabled: Sequence[str] = ()
+    instances: Mapping[str, str] = field(default_factory=dict)
+    obstacles: Sequence[str] = ()
+    blockers: Sequence[str] = ()
+
+
+def plan_nodes(run: Run, names: Sequence[str], *, may_migrate: bool) -> NodePlan:
+    """Ask Nova what stops with these compute nodes. Raise RefusedError if it does not tell."""
+    cloud = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="instances", allow_missing=True))
+    if unknown := [name for name in names if not cloud.find(name)]:
+        remedy = " Run site.deploy_cloud." if may_migrate else ""
+        raise RefusedError(f"Nova does not have a compute node {join_words(unknown)}.{remedy}")
+    nodes = [node for node in cloud.nodes if node.host in names]
+    obstacles = [blocker for name in names for blocker in drain_blockers(cloud, name)] if may_migrate else []
+    stopping = [] if may_migrate and not obstacles else nodes
+    return NodePlan(
+        nodes=[node.host for node in nodes],
+        enabled=[node.host for node in nodes if node.enabled],
+        instances={
+            instance.id: instance.name for node in stopping for instance in node.instances if instance.status == "ACTIVE"
+        },
+        obstacles=obstacles,
+        blockers=instance_blockers(stopping),
+    )
+
+
+def empty_nodes(run: Run, *, drain: Sequence[str] = (), disable: Sequence[str] = (), stop: Collection[str] = ()) -> None:
+    """Migrate the instances of the nodes `drain`, keep new ones away from the nodes `disable`, and `stop` instances by their IDs."""
+    for name in drain:
+        run.include(drain_node(node=name))
+    if disable:
+        run.stage("disable", [bind(disable_node, node=name) for name in disable], CLOUD)
+    if stop:
+        run.stage("stop instances", [bind(stop_instances, ids=stop)], CLOUD)
+
+
+def refill_nodes(run: Run, names: Sequence[str], *, enable: Sequence[str], start: Collection[str]) -> None:
+    """Wait for these compute nodes, `enable` some, and `start` instances by their IDs."""
+    if names:
+        is_up = Check(list_compute_nodes, partial(compute_problems, names=names), CLOUD, timeout=_RETURN_SECONDS)
+        run.stage("wait for the cloud", [], CLOUD, after=is_up)
+    if enable:
+        run.stage("enable", [bind(enable_node, node=name) for name in enable], CLOUD)
+    if start:
+        run.stage("start instances", [bind(start_instances, ids=start)], CLOUD, retries=2)
+
+
+def instances_run(ids: Collection[str], *, timeout: float) -> Check[ComputeNodes]:
+    """Check that these instances run."""
+    return Check(list_compute_nodes, partial(instance_problems, ids=ids), CLOUD, timeout=timeout)
+
+
+def read_reboot_blockers(run: Run, names: Sequence[str]) -> tuple[dict[str, str], list[str]]:
+    """Tell why each of these compute nodes must not reboot, or ''. Also return the warning if Nova does not answer."""
+    try:
+        cloud = require_compute_nodes(run.read(list_compute_nodes, CLOUD, name="compute nodes", allow_missing=True))
+    except RefusedError as error:
+        return dict.fromkeys(names, "its instances are unknown"), [str(error)]
+    return {name: _reboot_blocker(cloud, name) for name in names}, []
 
 
 def stop_instances(task: Task, *, ids: Collection[str]) -> Result[None]:
@@ -108,3 +198,25 @@ def instance_problems(clouds: Survey[ComputeNodes], *, ids: Collection[str]) -> 
             if instance.status != "ACTIVE"
         ]
     return problems
+
+
+def instance_blockers(nodes: Sequence[ComputeNode]) -> list[str]:
+    """Name the instances that Nova cannot shut down now."""
+    blockers = []
+    for node in nodes:
+        if node.instances and not node.up:
+            blockers.append(f"nova-compute is down on {node.host}. Start it.")
+        for instance in node.instances:
+            if instance.task_state or instance.status not in {"ACTIVE", *_OFF}:
+                state = instance.task_state or instance.status
+                blockers.append(f"The instance {instance.name} is {state}. It must be ACTIVE or SHUTOFF.")
+    return blockers
+
+
+def _reboot_blocker(compute_nodes: ComputeNodes, node: str) -> str:
+    found = compute_nodes.find(node)
+    if found is None:
+        return "Nova does not have a compute node of that name"
+    if found.instances:
+        return f"it has instances ({join_names(found.instances)})"
+    return "it is enabled, so Nova can start an instance there at any time" if found.enabled else ""

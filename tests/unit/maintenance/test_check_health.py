@@ -14,8 +14,9 @@ from nornir_stack.reports.report import Report
 from nornir_stack.reports.survey import Survey
 from nornir_stack.results.report_data import StageReport
 from nornir_stack.results.status import Status
+from nornir_stack.tasks.galera.steps.upkeep import MEMBER_UPKEEP
 from nornir_stack.tasks.maintenance.check_health import HostHealth, check_health, host_health, summarize
-from nornir_stack.tasks.maintenance.health.check import HealthCheck, Readings
+from nornir_stack.tasks.maintenance.health.check import HealthCheck, HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS, BackupFiles
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES, Certificate
 from nornir_stack.tasks.maintenance.health.checks.clock import CLOCK, Clock
@@ -36,7 +37,6 @@ from nornir_stack.tasks.maintenance.health.collect import find_problems, parse_r
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import DAY, Sample
 from nornir_stack.tasks.maintenance.settings import Backup, Care
-from nornir_stack.tasks.system.upkeep import HealthProblem
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import reasons
@@ -206,14 +206,14 @@ def test_a_database_that_is_down(run: str, *, in_cluster: bool) -> None:
     """Only a Galera member can be recovered. A controller can have a server of its own."""
     down = HealthProblem("severe", "mariadb.service", "Stopped.")
     with pytest.raises(RefusedError) as caught:
-        summarize(Survey({"n1": HostHealth(reading(), (down,))}), members=["n1"] if in_cluster else [])
+        summarize(Survey({"n1": HostHealth(reading(), (down,))}), domains=[(MEMBER_UPKEEP, ["n1"] if in_cluster else [])])
     assert (caught.value.run, "galera.recover" in str(caught.value).splitlines()[1]) == (run, in_cluster)
 
 
 def test_a_silent_member_may_be_an_outage() -> None:
     """After a power cut, the other members wait for it. Their units are starting, which is not a problem of a host."""
     with pytest.raises(RefusedError, match="Without db2, the whole database may be down") as caught:
-        summarize(Survey({"db1": HostHealth(reading(), ())}, {"db2": "unreachable"}), members=["db1", "db2"])
+        summarize(Survey({"db1": HostHealth(reading(), ())}, {"db2": "unreachable"}), domains=[(MEMBER_UPKEEP, ["db1", "db2"])])
     assert caught.value.run == "galera.status"
 
 

@@ -17,11 +17,13 @@ from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
+from nornir_stack.tasks.galera.steps.upkeep import stop_for_update
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
+from nornir_stack.tasks.loadbalancer.upkeep import release_virtual_ip, share_virtual_ip
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, resume_at_boot
 from nornir_stack.tasks.maintenance.patch import patch
-from nornir_stack.tasks.maintenance.patch_steps import patch_host, release_virtual_ip, share_virtual_ip, stop_for_update
-from nornir_stack.tasks.maintenance.pending_updates import pending_updates
+from nornir_stack.tasks.maintenance.patching.state import patch_state
+from nornir_stack.tasks.maintenance.patching.steps import patch_host
 from nornir_stack.tasks.maintenance.power import shutdown
 from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.maintenance.stop_machine import stop_machine
@@ -316,7 +318,7 @@ def test_no_machine_is_switched_off_while_the_state_of_a_host_is_unknown(
             raise RefusedError("no space left")
         return Node(task).result(SimpleNamespace(is_this_machine=False, is_compute=True, failed_units=()))
 
-    stand_in(monkeypatch, pending_updates, read_updates)
+    stand_in(monkeypatch, patch_state, read_updates)
     assert "no space left" in machines.site.refusal(STOP)
 
 

@@ -261,7 +261,7 @@ def test_a_unit_continues_after_the_boot(scripted: Script, monkeypatch: pytest.M
     machine = Machine(scripted, monkeypatch, local="" if by_ssh else "hv1")
     machine.updates["hv1"].sections["boot-id"] = "here"
     monkeypatch.setattr(
-        import_module("nornir_stack.tasks.maintenance.pending_updates"), "own_boot_id", lambda: by_ssh and "here"
+        import_module("nornir_stack.tasks.maintenance.patching.state"), "own_boot_id", lambda: by_ssh and "here"
     )
     host = machine.site["hv1"]
     assert f"journalctl -u {UNIT}" in warnings(machine.site.run(patch(reboot=True)))

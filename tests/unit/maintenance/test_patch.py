@@ -1,6 +1,5 @@
 """`maintenance.patch`: which hosts are patched, in which order, and how they leave service."""
 
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -10,17 +9,19 @@ from nornir_stack.errors import ConnectError, RefusedError
 from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.steps.upkeep import rejoin_problems
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
-from nornir_stack.tasks.maintenance import upgrade_host
-from nornir_stack.tasks.maintenance.patch_plan import (
+from nornir_stack.tasks.loadbalancer.upkeep import balancer_state, virtual_ip_blockers
+from nornir_stack.tasks.maintenance.patching import upgrade_host
+from nornir_stack.tasks.maintenance.patching.plan import (
     manual_work_warnings,
     patch_blockers,
     patch_order,
     select_pending,
-    virtual_ip_blockers,
 )
-from nornir_stack.tasks.maintenance.patch_steps import patch_host, rejoin_problems, service_problems
-from nornir_stack.tasks.maintenance.pending_updates import PendingUpdates, parse_pending_updates
+from nornir_stack.tasks.maintenance.patching.state import PatchState, PendingUpdates, parse_patch_state
+from nornir_stack.tasks.maintenance.patching.steps import patch_host, service_problems
+from nornir_stack.tasks.system.upkeep import RoleState
 from tests.unit.waiting import waiting_node
 
 NEWER = ("openssl 3.0.15",)
@@ -37,8 +38,6 @@ newer     tzdata-old.noarch             2023a-1.el9         @System
 /boot/vmlinuz-6.1.0-9-amd64
 /boot/vmlinuz-6.1.0-18-amd64
 \x1ereboot-packages
-\x1edrained
-yes
 \x1eboot-id
 b-1
 \x1efailed
@@ -48,6 +47,18 @@ starting
 cron.service
 ssh.service
 """
+
+
+def state(packages=(), reboot_reason="", *, virtual_ip=None, unfinished="", blocker="", **fields):
+    """Return the state of a host. One with the role db is a member of a cluster of three."""
+    domains = {"loadbalancer": balancer_state(virtual_ip)} if virtual_ip else {}
+    if fields.get("role") == "db":
+        domains["galera"] = RoleState(takes_turns=True, unfinished=unfinished, blocker=blocker)
+    return PatchState(updates=PendingUpdates(packages, reboot_reason), domains=domains, **fields)
+
+
+def takeover_blockers(survey, order):
+    return virtual_ip_blockers({host: balancer.domains["loadbalancer"] for host, balancer in survey.items()}, order, ())
 
 
 def test_the_wait_for_a_reboot_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -61,7 +72,7 @@ def test_the_wait_for_a_reboot_is_limited(monkeypatch: pytest.MonkeyPatch) -> No
 
     node = waiting_node(monkeypatch, lambda: next(clock))
     monkeypatch.setattr(upgrade_host, "Node", lambda _: node)
-    monkeypatch.setattr(upgrade_host, "pending_updates", silent)
+    monkeypatch.setattr(upgrade_host, "patch_state", silent)
     with pytest.raises(RefusedError, match="no answer 10 minutes after the reboot"):
         upgrade_host._wait_for_reboot(None, "b-1")  # type: ignore[arg-type]
     assert len(logins) == 61
@@ -72,44 +83,41 @@ def test_a_reboot_ends_when_all_services_have_started(monkeypatch: pytest.Monkey
     clock = iter(range(0, 10**6, 10))
     looks = iter(
         [
-            PendingUpdates(boot_id="b-1"),
-            PendingUpdates(boot_id="b-2", booting=True),
+            PatchState(boot_id="b-1"),
+            PatchState(boot_id="b-2", booting=True),
             ConnectError("busy"),
-            PendingUpdates(boot_id="b-2"),
+            PatchState(boot_id="b-2"),
         ]
     )
 
     def looked(_: object) -> SimpleNamespace:
-        seen = next(looks, PendingUpdates(boot_id="b-3", booting=True))
+        seen = next(looks, PatchState(boot_id="b-3", booting=True))
         if isinstance(seen, ConnectError):
             raise seen
         return SimpleNamespace(value=seen)
 
     node = waiting_node(monkeypatch, lambda: next(clock))
     monkeypatch.setattr(upgrade_host, "Node", lambda _: node)
-    monkeypatch.setattr(upgrade_host, "pending_updates", looked)
-    assert upgrade_host._wait_for_reboot(None, "b-1") == PendingUpdates(boot_id="b-2")  # type: ignore[arg-type]
-    assert upgrade_host._wait_for_reboot(None, "b-2") == PendingUpdates(boot_id="b-3", booting=True)  # type: ignore[arg-type]
+    monkeypatch.setattr(upgrade_host, "patch_state", looked)
+    assert upgrade_host._wait_for_reboot(None, "b-1") == PatchState(boot_id="b-2")  # type: ignore[arg-type]
+    assert upgrade_host._wait_for_reboot(None, "b-2") == PatchState(boot_id="b-3", booting=True)  # type: ignore[arg-type]
 
 
 def names(chain: Chain) -> list[str]:
     return [part.name for part in chain.parts]
 
 
-def order(seen: Survey[PendingUpdates], *nodes: str, reboot: bool = True) -> list[str]:
+def order(seen: Survey[PatchState], *nodes: str, reboot: bool = True) -> list[str]:
     return patch_order(select_pending(seen, nodes, reboot=reboot), reboot=reboot)
 
 
 def test_what_the_look_prints() -> None:
-    """The output has updates of apt and dnf, a newer kernel than the running one, and the drain flag of an interrupted run."""
-    assert parse_pending_updates(SHOWN) == PendingUpdates(
+    """The output has updates of apt and dnf, and a newer kernel than the running one."""
+    assert parse_patch_state(SHOWN) == state(
         ("libssl3 3.0.15-1~deb12u1", "linux-base 4.9", "tzdata 2024b-1.el9"),
         "kernel 6.1.0-18-amd64 is installed, 6.1.0-9-amd64 is running",
-        "",
-        "b-1",
-        (),
-        ("cron.service", "ssh.service"),
-        drained=True,
+        boot_id="b-1",
+        active_services=("cron.service", "ssh.service"),
         booting=True,
     )
 
@@ -117,19 +125,19 @@ def test_what_the_look_prints() -> None:
 def test_a_broken_apt_is_an_error() -> None:
     """A broken apt lists no updates, so the host would seem up to date."""
     with pytest.raises(RefusedError, match="cannot list updates: Unmet dependencies"):
-        parse_pending_updates("\x1eupdates\nE: Unmet dependencies.\n\x1ekernel\n")
+        parse_patch_state("\x1eupdates\nE: Unmet dependencies.\n\x1ekernel\n")
 
 
 def test_order_of_hosts() -> None:
     """Hosts without a role come first, and controllers last. Only a hypervisor follows them, whatever its role."""
     seen = Survey(
         {
-            "ctl1": PendingUpdates(NEWER, role="controller"),
-            "lb1": PendingUpdates(NEWER, role="loadbalancer"),
-            "db1": PendingUpdates(reboot_reason="libc6", role="db"),
-            "db2": PendingUpdates(role="db"),
-            "any": PendingUpdates(NEWER),
-            "hv1": PendingUpdates(NEWER, reboot_reason="libc6", is_hypervisor=True),
+            "ctl1": state(NEWER, role="controller"),
+            "lb1": state(NEWER, role="loadbalancer"),
+            "db1": state(reboot_reason="libc6", role="db"),
+            "db2": state(role="db"),
+            "any": state(NEWER),
+            "hv1": state(NEWER, reboot_reason="libc6", is_hypervisor=True),
         }
     )
     assert order(seen) == ["any", "db1", "lb1", "ctl1", "hv1"]
@@ -140,21 +148,21 @@ def test_order_of_hosts() -> None:
 
 def test_a_drained_member_returns_to_service() -> None:
     """The member has no pending updates, but an interrupted run left it drained."""
-    assert order(Survey({"db1": PendingUpdates(role="db", drained=True)})) == ["db1"]
+    assert order(Survey({"db1": state(role="db", unfinished="still drained")})) == ["db1"]
 
 
 @pytest.mark.parametrize(
     ("seen", "words"),
     [
-        (Survey({"a": PendingUpdates(NEWER)}, {"b": "unreachable"}), "no answer from b: unreachable"),
-        (Survey({"a": PendingUpdates(NEWER), "b": PendingUpdates(failed_units=("x.service",))}), "b: x.service failed"),
+        (Survey({"a": state(NEWER)}, {"b": "unreachable"}), "no answer from b: unreachable"),
+        (Survey({"a": state(NEWER), "b": state(failed_units=("x.service",))}), "b: x.service failed"),
         (
-            Survey({"db1": PendingUpdates(("mariadb-server 1:11.4.3-1",), role="db", database_version="10.11.6-MariaDB")}),
+            Survey({"db1": state(NEWER, role="db", blocker="Run galera.upgrade first")}),
             "Run galera.upgrade first",
         ),
     ],
 )
-def test_nothing_is_patched(seen: Survey[PendingUpdates], words: str) -> None:
+def test_nothing_is_patched(seen: Survey[PatchState], words: str) -> None:
     """An unreachable host, a failed unit and a new release of the database are refused."""
     (blocker,) = patch_blockers(seen, ())
     assert words in blocker
@@ -168,74 +176,72 @@ def held(*peers: str, **words: bool) -> VirtualIpStatus:
 
 def test_how_each_role_leaves_service() -> None:
     """Each step of a database member starts with a check. A load balancer gives up its virtual IP if another can take it."""
-    member = patch_host("db1", PendingUpdates(NEWER, role="db"), reboot=True)
+    member = patch_host("db1", state(NEWER, role="db"), reboot=True)
     steps = ["drain", "stop", "upgrade", "start", "undrain"]
     assert names(member) == [*steps, "check services"]
     stages = {part.name: part for part in member.parts if isinstance(part, Stage)}
     assert all(stages[name].before for name in ("drain", "stop", "start"))
     assert stages["undrain"].always
-    pair = patch_host("lb1", PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held("lb2")), reboot=True)
+    pair = patch_host("lb1", state(NEWER, role="loadbalancer", virtual_ip=held("lb2")), reboot=True)
     away, back = "stop keepalived", "start keepalived"
     assert names(pair) == [away, "upgrade", back, "check services"]
     stages = {part.name: part for part in pair.parts if isinstance(part, Stage)}
     assert (stages["upgrade"].after, bool(stages[away].before and stages[away].after)) == (None, True)
     assert stages[back].always
-    assert names(patch_host("db1", PendingUpdates(NEWER, role="db", virtual_ip=held("lb2")), reboot=True)) == [
+    assert names(patch_host("db1", state(NEWER, role="db", virtual_ip=held("lb2")), reboot=True)) == [
         away,
         *steps,
         back,
         "check services",
     ]
-    assert names(patch_host("lb1", PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held()), reboot=True)) == ["upgrade"]
+    assert names(patch_host("lb1", state(NEWER, role="loadbalancer", virtual_ip=held()), reboot=True)) == ["upgrade"]
     idle = held("lb2", keepalived=False, haproxy=False)  # declared, but not deployed yet
-    assert names(patch_host("lb1", PendingUpdates(NEWER, role="loadbalancer", virtual_ip=idle), reboot=True)) == ["upgrade"]
-    assert order(Survey({"lb1": PendingUpdates(role="loadbalancer", virtual_ip=idle)})) == []
-    (upgrade,) = patch_host("any", PendingUpdates(NEWER), reboot=False).parts
+    assert names(patch_host("lb1", state(NEWER, role="loadbalancer", virtual_ip=idle), reboot=True)) == ["upgrade"]
+    assert order(Survey({"lb1": state(role="loadbalancer", virtual_ip=idle)})) == []
+    (upgrade,) = patch_host("any", state(NEWER), reboot=False).parts
     assert isinstance(upgrade, Stage)
     assert [bound.name for bound in upgrade.bound] == ["upgrade_packages"]
 
 
 def test_the_owner_of_the_virtual_ip_is_patched_last() -> None:
     """The other load balancers are patched before the virtual IP moves to them. If none can take it, the run is refused."""
-    has = PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held("lb2", has_address=True))
-    waits = PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held("lb1"))
+    has = state(NEWER, role="loadbalancer", virtual_ip=held("lb2", has_address=True))
+    waits = state(NEWER, role="loadbalancer", virtual_ip=held("lb1"))
     assert order(Survey({"lb1": has, "lb2": waits})) == ["lb2", "lb1"]
-    ill = replace(waits, virtual_ip=held("lb1", haproxy=False))
+    ill = state(NEWER, role="loadbalancer", virtual_ip=held("lb1", haproxy=False))
     words = "no load balancer would take the virtual IP 10.0.0.9 from lb1: lb2 does not run both HAProxy and keepalived"
-    assert virtual_ip_blockers(Survey({"lb1": has, "lb2": waits}), ["lb2", "lb1"]) == []
-    assert words in virtual_ip_blockers(Survey({"lb1": has, "lb2": ill}), ["lb2", "lb1"])[0]
+    assert takeover_blockers(Survey({"lb1": has, "lb2": waits}), ["lb2", "lb1"]) == []
+    assert words in takeover_blockers(Survey({"lb1": has, "lb2": ill}), ["lb2", "lb1"])[0]
     skipped = Survey({"lb1": has}, {"lb2": "skipped: disk"}, skipped=frozenset({"lb2"}))
-    assert "lb2 does not answer" in virtual_ip_blockers(skipped, ["lb1"])[0]
+    assert "lb2 does not answer" in takeover_blockers(skipped, ["lb1"])[0]
 
 
 def test_this_machine_is_not_rebooted() -> None:
     """A reboot would end the run. The packages are upgraded, and a warning names the pending reboot."""
-    here = PendingUpdates(NEWER, "libc6", is_this_machine=True)
-    seen = Survey({"here": here, "a": PendingUpdates(reboot_reason="libc6")})
+    here = state(NEWER, "libc6", is_this_machine=True)
+    seen = Survey({"here": here, "a": state(reboot_reason="libc6")})
     assert order(seen) == ["here", "a"]
     assert manual_work_warnings(seen) == ["here: reboot by hand, because this command runs there (libc6)."]
     (upgrade,) = patch_host("here", here, reboot=True).parts
     assert isinstance(upgrade, Stage)
     assert [bound.name for bound in upgrade.bound] == ["upgrade_packages"]
-    assert order(Survey({"here": replace(here, packages=())})) == []
+    assert order(Survey({"here": state((), "libc6", is_this_machine=True)})) == []
 
 
 def test_a_load_balancer_with_a_stopped_keepalived() -> None:
     """The load balancer has no pending updates, but an interrupted run left its keepalived stopped."""
-    aside = PendingUpdates(role="loadbalancer", virtual_ip=held("lb1", keepalived=False))
-    has = PendingUpdates(NEWER, role="loadbalancer", virtual_ip=held("lb2", has_address=True))
+    aside = state(role="loadbalancer", virtual_ip=held("lb1", keepalived=False))
+    has = state(NEWER, role="loadbalancer", virtual_ip=held("lb2", has_address=True))
     assert order(Survey({"lb1": has, "lb2": aside})) == ["lb2", "lb1"]
-    assert virtual_ip_blockers(Survey({"lb1": has, "lb2": aside}), ["lb2", "lb1"]) == []
-    assert "no load balancer would take" in virtual_ip_blockers(Survey({"lb1": has, "lb2": aside}), ["lb1"])[0]
+    assert takeover_blockers(Survey({"lb1": has, "lb2": aside}), ["lb2", "lb1"]) == []
+    assert "no load balancer would take" in takeover_blockers(Survey({"lb1": has, "lb2": aside}), ["lb1"])[0]
 
 
 def test_services_after_the_upgrade() -> None:
     """Services that ran before must run again, except temporary ones. No unit may have failed."""
     before = ("cron.service", "user@0.service", "apt-daily.service")
-    assert (
-        service_problems(Survey({"a": PendingUpdates(active_services=("cron.service",))}), name="a", active_before=before) == []
-    )
-    assert service_problems(Survey({"a": PendingUpdates(failed_units=("y.service",))}), name="a", active_before=before) == [
+    assert service_problems(Survey({"a": PatchState(active_services=("cron.service",))}), name="a", active_before=before) == []
+    assert service_problems(Survey({"a": state(failed_units=("y.service",))}), name="a", active_before=before) == [
         "a: y.service failed",
         "a: cron.service stopped running",
     ]

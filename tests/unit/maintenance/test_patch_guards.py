@@ -38,7 +38,7 @@ class Updates:
 
     def __init__(self, host: ScriptedHost, **sections: str) -> None:
         self.sections = {"updates": OPENSSL, "boot-id": "1", "active": "cron.service", "state": "running"}
-        self.sections |= dict.fromkeys(("kernel", "reboot-packages", "drained", "failed"), "") | sections
+        self.sections |= dict.fromkeys(("kernel", "reboot-packages", "failed"), "") | sections
         self.after_upgrade = {"updates": "", "reboot-packages": "openssl"}
         host.answer("age of the package lists", "fresh")
         host.answer("look for old libraries", "")
@@ -290,6 +290,23 @@ def test_a_member_is_back_in_service_before_the_next_one_leaves(scripted: Script
     site, *_ = database(scripted, monkeypatch)
     assert site.run(patch()).ok
     assert plain_changes(site) == [*on("db1", *MEMBER_STEPS), *on("db2", *MEMBER_STEPS), *on("db3", *MEMBER_STEPS)]
+
+
+def test_a_member_leaves_service_whatever_its_other_roles(scripted, monkeypatch):
+    site = scripted(fleet({"db": MEMBERS, "web": ["db1"]}, GALERA))
+    Members(site, monkeypatch)
+    for name in MEMBERS:
+        Updates(site[name])
+    assert site.run(patch(nodes=["db1"])).ok
+    assert plain_changes(site) == on("db1", *MEMBER_STEPS)
+
+
+def test_a_member_that_an_interrupted_run_left_drained_returns(scripted, monkeypatch):
+    site, _, updates = database(scripted, monkeypatch)
+    updates[0].sections["updates"] = ""
+    site["db1"].files[DRAIN_FLAG] = ""
+    assert site.run(patch(nodes=["db1"])).stage("updates").decided == ("db1: still drained.",)
+    assert DRAIN_FLAG not in site["db1"].files
 
 
 def test_a_member_that_started_at_boot_is_not_restarted(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

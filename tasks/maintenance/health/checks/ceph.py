@@ -1,15 +1,14 @@
-"""Ceph: its health and its space. Only on hosts that have a monitor."""
+"""Ceph: its health and its space. Only on hosts that have a monitor, with or without the role."""
 
 from collections.abc import Iterator
 
-from nornir_stack.tasks.ceph.parts.health import cluster_problems, cluster_warnings
-from nornir_stack.tasks.ceph.parts.state import READ_STATE, CephState, parse_state
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck
-from nornir_stack.tasks.system.upkeep import HealthProblem
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
+lazy from nornir_stack.tasks.ceph.parts.health import cluster_problems, cluster_warnings
+lazy from nornir_stack.tasks.ceph.parts.state import CephState, read_state
 
 _HAS_MONITOR = """\
 set -- /var/lib/ceph/mon/ceph-*
-[ -d "$1" ] && [ -r /etc/ceph/ceph.client.admin.keyring ] || exit
+[ -d "$1" ] && [ -r /etc/ceph/ceph.client.admin.keyring ] && echo monitor
 """
 
 
@@ -30,10 +29,11 @@ def ceph_gauges(state: CephState | None) -> Iterator[Gauge]:
         yield Gauge("ceph_full_ratio", "Share of an OSD at which Ceph stops all writes", state.full_ratio)
 
 
-CEPH = HealthCheck(
+CEPH: HealthCheck[CephState | None] = HealthCheck(
     name="ceph",
-    script=_HAS_MONITOR + READ_STATE,
-    parse=lambda sections: parse_state(sections["ceph"]) if sections["ceph"] else None,
+    script=_HAS_MONITOR,
+    parse=lambda _: None,
+    follow_up=lambda node: read_state(node),  # noqa: PLW0108  keeps the import lazy
     find_problems=ceph_problems,
     gauges=ceph_gauges,
 )

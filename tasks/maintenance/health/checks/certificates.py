@@ -6,9 +6,8 @@ from dataclasses import dataclass
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, severity_below
+from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem, severity_below
 from nornir_stack.tasks.maintenance.health.trends import DAY
-from nornir_stack.tasks.system.upkeep import HealthProblem
 from nornir_stack.text import format_days, format_time
 
 

@@ -3,10 +3,16 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, severity_above, severity_below
+from nornir_stack.tasks.maintenance.health.check import (
+    Context,
+    Gauge,
+    HealthCheck,
+    HealthProblem,
+    severity_above,
+    severity_below,
+)
 from nornir_stack.tasks.maintenance.health.checks.logs import LOGS
 from nornir_stack.tasks.maintenance.health.trends import Growth, describe_growth, disk_points, estimate_growth
-from nornir_stack.tasks.system.upkeep import HealthProblem
 from nornir_stack.text import format_days, format_size, shorten_list
 
 # File systems in memory, read-only images, and second views of other file systems.

@@ -4,9 +4,15 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, severity_above, severity_below
+from nornir_stack.tasks.maintenance.health.check import (
+    Context,
+    Gauge,
+    HealthCheck,
+    HealthProblem,
+    severity_above,
+    severity_below,
+)
 from nornir_stack.tasks.maintenance.health.trends import new_oom_kills
-from nornir_stack.tasks.system.upkeep import HealthProblem
 from nornir_stack.text import format_size, parse_pairs
 
 _KIB = 1024

@@ -4,8 +4,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck
-from nornir_stack.tasks.system.upkeep import HealthProblem
+from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
 
 # Attributes of ATA disks whose raw value should be 0, smartctl(8).
 _SECTORS = {"5": "reallocated sectors", "197": "sectors that wait for reallocation", "198": "unreadable sectors"}

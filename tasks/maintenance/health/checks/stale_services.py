@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck
-from nornir_stack.tasks.system.upkeep import HealthProblem
+from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
 from nornir_stack.text import shorten_list
 
 

@@ -1,7 +1,6 @@
 # shellcheck shell=sh
-# $1 is the file that drains a member. This follows prelude.sh, failed_units.sh and kernel.sh. Print the updates, whether the host is
-# drained, whether its boot has ended, its failed units and its running services. Services that a socket or timer starts, such as
-# libvirtd, may end by themselves, so they are not listed.
+# This follows prelude.sh, failed_units.sh and kernel.sh. Print the updates, whether the boot has ended, the failed units and the
+# running services. Services that a socket or timer starts, such as libvirtd, may end by themselves, so they are not listed.
 section updates
 if has apt-get; then
     apt-get -q -s -o Debug::NoLocking=1 --with-new-pkgs upgrade </dev/null 2>&1 |
@@ -12,7 +11,6 @@ else
     newer=$(dnf -q --cacheonly check-update </dev/null) || [ $? = 100 ] || echo "E: dnf check-update has failed"
     printf '%s\n' "$newer" | sed 's/^/newer /'
 fi
-section drained; if [ -e "$1" ]; then echo yes; fi
 section failed; failed_units || exit
 section state; systemctl is-system-running
 section active; systemctl show '*.service' -p Id -p SubState -p TriggeredBy |

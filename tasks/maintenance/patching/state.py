@@ -1,0 +1,140 @@
+"""Read what `maintenance.patch` must know of a host: its updates, a required reboot, its services, and the state of its roles."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+
+from nornir.core.task import Task
+
+from nornir_stack import Node, RefusedError, Result, read_script, sh
+from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
+from nornir_stack.tasks.maintenance.health.checks.packages import find_package_error
+from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
+from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_sections
+from nornir_stack.tasks.maintenance.roles import upkeep_of
+from nornir_stack.tasks.system.reboot import own_boot_id
+from nornir_stack.tasks.system.upkeep import RoleState
+
+# The order of patching. The first role of a host counts.
+ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")
+_PROBE = PRELUDE + FAILED_UNITS + "section kernel\n" + KERNEL.script + read_script("pending_updates.sh")
+_PROBE_SECONDS = 180.0
+
+
+@dataclass(frozen=True)
+class PendingUpdates:
+    """The pending updates of a host.
+
+    Attributes:
+        packages: Newer packages with their versions.
+        reboot_reason: Why a reboot is required. Empty if it is not.
+        kept_back: Packages whose updates apt does not install, because they are on hold or would remove others.
+        unreachable: What apt could not fetch at the last refresh.
+    """
+
+    packages: tuple[str, ...] = ()
+    reboot_reason: str = ""
+    kept_back: tuple[str, ...] = ()
+    unreachable: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, kw_only=True)
+class PatchState:
+    """The updates of a host, and what patching must respect.
+
+    Attributes:
+        boot_id: Changes with each boot.
+        booting: The boot has not ended yet.
+        active_services: Running services.
+        role: The role that decides when the host is patched.
+        is_compute: Nova runs instances on the host.
+        is_hypervisor: The host runs VMs.
+        is_this_machine: The command runs on this host, so its reboot would end the run.
+        domains: The domains of its roles, each with what it has read.
+    """
+
+    updates: PendingUpdates = PendingUpdates()
+    boot_id: str = ""
+    booting: bool = False
+    failed_units: tuple[str, ...] = ()
+    active_services: tuple[str, ...] = ()
+    role: str = ""
+    is_compute: bool = False
+    is_hypervisor: bool = False
+    is_this_machine: bool = False
+    domains: Mapping[str, RoleState] = field(default_factory=dict)
+
+    @property
+    def may_reboot(self) -> bool:
+        """False if a reboot would end the run, or needs an outage."""
+        return not (self.is_this_machine or self.needs_outage)
+
+    @property
+    def needs_outage(self) -> bool:
+        """True if a reboot interrupts VMs or the cloud. Such a host reboots only if the operator agrees."""
+        if self.is_hypervisor or (self.is_compute and self.is_this_machine):
+            return True
+        return any(state.has_no_substitute for state in self.domains.values()) and not self.takes_turns
+
+    @property
+    def takes_turns(self) -> bool:
+        """True if the host leaves service for its upgrade, while others serve."""
+        return any(state.takes_turns for state in self.domains.values())
+
+    @property
+    def unfinished(self) -> list[str]:
+        """How an interrupted run has left the host out of service."""
+        return [state.unfinished for state in reversed(list(self.domains.values())) if state.unfinished]
+
+    def __str__(self) -> str:
+        count, reason = len(self.updates.packages), self.updates.reboot_reason
+        packages = "1 update" if count == 1 else f"{count} updates"
+        return ", ".join(filter(None, (packages if count else "", reason and f"reboot required ({reason})", *self.unfinished)))
+
+
+def patch_state(task: Task) -> Result[PatchState]:
+    """Read the pending updates of a host, whether it needs a reboot, and the state of its roles."""
+    node, host = Node(task), task.host
+    state = parse_patch_state(node.read(sh(_PROBE, label="list updates"), timeout=_PROBE_SECONDS).stdout)
+    return node.result(
+        replace(
+            state,
+            role=next((role for role in ROLE_ORDER[1:] if host.has_parent_group(role)), ""),
+            is_compute=host.has_parent_group("compute"),
+            is_hypervisor=host.has_parent_group("hypervisor"),
+            is_this_machine=host.get("connection") == "local" or state.boot_id == own_boot_id(),
+            domains={domain: upkeep.read(task, state.updates.packages) for domain, upkeep in upkeep_of(host).items()},
+        )
+    )
+
+
+def parse_patch_state(text: str) -> PatchState:
+    """Parse the output of the probe. It does not have the roles.
+
+    Raises:
+        RefusedError: The package manager cannot list the updates.
+    """
+    sections = parse_sections(text)
+    if problem := find_package_error(sections["updates"]):
+        raise RefusedError(f"The package manager cannot list updates: {problem}. Repair it on the host.")
+    return PatchState(
+        updates=_parse_updates(sections["updates"], KERNEL.parse(sections).reboot_reason),
+        boot_id=sections["boot-id"].strip(),
+        booting=sections["state"].strip() == "starting",
+        failed_units=tuple(sections["failed"].split()),
+        active_services=tuple(sections["active"].split()),
+    )
+
+
+def _parse_updates(text: str, reboot_reason: str) -> PendingUpdates:
+    packages, kept_back, unreachable = [], [], []
+    for line in text.splitlines():
+        match line.split():
+            case ["Inst", name, *_]:
+                packages.append(f"{name} {line.partition('(')[2].split()[0]}")
+            case ["newer", name, version, _] if not line.startswith("newer  "):  # dnf indents what another package replaces
+                packages.append(f"{name.rpartition('.')[0]} {version}")
+            case ["Kept", *names]:
+                kept_back += names
+            case ["Unreachable", address, *_]:
+                unreachable.append(address)
+    return PendingUpdates(tuple(dict.fromkeys(packages)), reboot_reason, tuple(kept_back), tuple(unreachable))
