@@ -1,6 +1,6 @@
 """Compare the file tasks with pyinfra, Ansible with Mitogen, rsync and scp. It needs the packages openssh-server and rsync.
 
-    python -m benchmarks.files [site] [loop] [tree] [large] [--rounds N]
+    python -m benchmarks.files [site] [loop] [tree] [large] [--rounds N] [--peers NAME ...]
 
 The hosts are loopback addresses, so all of them share the processors and the disk of this machine. Run it as root, so that each
 host has its own lock. Each peer is a program in `peers/`. Its time includes the start and the logins, and its result is compared
@@ -20,7 +20,7 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -31,6 +31,7 @@ from benchmarks.sshd import loopback_addresses, sshd
 
 HERE = Path(__file__).resolve().parent
 OURS = "nornir_stack"
+PEERS = ("pyinfra", "mitogen", "openssh")
 ROUND_TRIP = 0.03
 TEMPLATE = "host = {{ address }}\nnumber = {{ number }}\n"
 
@@ -59,6 +60,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("jobs", nargs="*", choices=list(JOBS))
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--peers", nargs="+", choices=PEERS, default=PEERS, help="leave out the others")
     arguments = parser.parse_args()
     if not shutil.which("rsync"):
         sys.exit("There is no rsync. Install the package rsync.")
@@ -66,7 +68,9 @@ def main() -> None:
         compileall.compile_dir(HERE.parent / folder, quiet=1)  # as pip does for the others
     print("| job | time, s | memory, MB | peer | its time, s | ratio | goal |\n" + "| --- " * 7 + "|")
     for name in arguments.jobs or JOBS:
-        compare(name, JOBS[name], arguments.rounds)
+        peers = tuple(peer for peer in JOBS[name].peers if peer in arguments.peers)
+        if peers:
+            compare(name, replace(JOBS[name], peers=peers), arguments.rounds)
 
 
 def compare(name: str, job: Job, rounds: int) -> None:
@@ -105,7 +109,7 @@ def serving(folder: Path, job: Job) -> Iterator[dict[str, object]]:
     """Start the hosts, and yield what a peer needs for its logins."""
     addresses = loopback_addresses(job.hosts)
     with (
-        sshd(folder, addresses, apart=True) as far_port,
+        sshd(folder, addresses) as far_port,
         delayed(addresses, far_port, job.round_trip) if job.round_trip else nullcontext(far_port) as port,
     ):
         known_hosts = folder / "known_hosts"

@@ -9,17 +9,14 @@ import socket
 import subprocess
 import sys
 import time
-from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-_MAX_ADDRESSES = 16  # of one sshd: MAX_LISTEN_SOCKS in its source
 # Root's sshd sees an empty /var/lib, so that no command leaves anything there.
-_PRIVATE = "mount -t tmpfs none /var/lib"
-_OWN_LOCKS = f"{_PRIVATE} && mount -t tmpfs none /run/lock"
+_PRIVATE = 'mount -t tmpfs none /var/lib && mount -t tmpfs none /run/lock && exec "$@"'
 
 
 def loopback_addresses(count: int) -> list[str]:
@@ -35,10 +32,11 @@ def silent_port() -> Iterator[int]:
 
 
 @contextlib.contextmanager
-def sshd(folder: Path, addresses: Sequence[str] = ("127.0.0.1",), *, apart: bool = False) -> Iterator[int]:
+def sshd(folder: Path, addresses: Sequence[str] = ("127.0.0.1",)) -> Iterator[int]:
     """Run an sshd that accepts the key `folder/client` for this user. Yield its port. `folder/known_hosts` has the host key.
 
-    With `apart`, root gives each address its own lock file, as real hosts have. Hosts that share one ask for it before each command.
+    Each address has its own sshd. Root also gives it its own lock file, as real hosts have: hosts that share one ask for it before
+    each command.
     """
     program = shutil.which("sshd", path=f"{os.environ['PATH']}:/usr/sbin")
     if program is None:
@@ -61,14 +59,12 @@ def sshd(folder: Path, addresses: Sequence[str] = ("127.0.0.1",), *, apart: bool
     (folder / "known_hosts").write_text("".join(f"[{address}]:{port} {public}\n" for address in addresses), "utf-8")
     private = []
     if os.getuid() == 0:
-        private = ["unshare", "--mount", "sh", "-c", f'{_OWN_LOCKS if apart else _PRIVATE} && exec "$@"', "sshd"]
+        private = ["unshare", "--mount", "sh", "-c", _PRIVATE, "sshd"]
         Path("/run/sshd").mkdir(exist_ok=True)
     with contextlib.ExitStack() as stack:
-        rest = iter(addresses)
-        while some := list(islice(rest, 1 if apart else _MAX_ADDRESSES)):
-            listen = [f"-oListenAddress={address}" for address in some]
-            command = [*private, program, "-D", "-e", "-f", str(folder / "sshd_config"), *listen]
-            stack.enter_context(_running(command, folder / f"log {some[0]}"))
+        for address in addresses:
+            command = [*private, program, "-D", "-e", "-f", str(folder / "sshd_config"), f"-oListenAddress={address}"]
+            stack.enter_context(_running(command, folder / f"log {address}"))
         yield port
 
 
