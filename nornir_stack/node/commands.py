@@ -15,6 +15,7 @@ from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
 from nornir_stack.connections.command_log import send_logged
 from nornir_stack.connections.shell.connection import ShellConnection
+from nornir_stack.connections.shell.session import Account
 from nornir_stack.errors import DryRunUnknownError, RefusedError, TimedOutError
 from nornir_stack.node.file_access import CHANGE_SECONDS, READ_SECONDS, HostFiles
 from nornir_stack.node.output_lines import OutputLines
@@ -56,6 +57,11 @@ class WatchedShell:
     def locks(self) -> dict[str, str]:
         """The lock that this connection has: path to owner."""
         return self._shell.locks
+
+    @property
+    def account(self) -> Account:
+        """The name and the home of the login."""
+        return self._shell.account
 
     def run(self, command: Command, *, timeout: float | None = None) -> Output:
         """Run a command as a part of a larger change. It is not in the report, and any exit code is accepted."""

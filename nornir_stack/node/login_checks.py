@@ -21,7 +21,6 @@ _RELOAD_SSHD = read_script("reload_sshd.sh")
 _SSHD_SETTINGS = re.compile(r"/+etc/ssh/sshd_config(\.d/[^/]+)?")
 _SUDOERS = re.compile(r"/+etc/sudoers(\.d/[^/]+)?")
 _KEYS = re.compile(r".*/\.ssh/authorized_keys2?")
-_USUAL_HOMES = re.compile(r"/+(root|home/[^/]+)")
 
 
 @contextmanager
@@ -83,9 +82,10 @@ def guard_logins(node: BaseNode, paths: Iterable[str]) -> AbstractContextManager
 
 def guard_folder(node: BaseNode, path: str, *, mode: str, owner: str) -> AbstractContextManager[None]:
     """Return `guard_logins` for a new mode or owner of a folder, unless sshd accepts them in any case."""
-    home = posixpath.normpath(path).removesuffix("/.ssh")
-    is_safe = str(mode).lstrip("0") in {"", "700", "750", "755"} and owner.partition(":")[0] in {"", posixpath.basename(home)}
-    return guard_logins(node, [] if is_safe else [path])
+    user = owner.partition(":")[0]
+    has_other_owner = user and _logs_in(node) and user != node.connection.account.user
+    has_other_mode = str(mode).lstrip("0") not in {"", "700", "750", "755"}
+    return guard_logins(node, [path] if has_other_owner or has_other_mode else [])
 
 
 def guard_keys_in(node: BaseNode, folder: str) -> AbstractContextManager[None]:
@@ -101,9 +101,10 @@ def _leads_to_keys(node: BaseNode, path: str) -> bool:
     """
     if _KEYS.fullmatch(path):
         return node.host_files.target_state(path) is not None
-    home, login = path.removesuffix("/.ssh"), node.host.username
-    is_home = posixpath.basename(home) == login if login else _USUAL_HOMES.fullmatch(home)
-    return bool(is_home) and node.host_files.target_state(f"{home}/.ssh") is not None
+    home, login = path.removesuffix("/.ssh"), node.connection.account
+    # By its name, a home is also found behind a link, such as /home to /var/home.
+    is_home = home == posixpath.normpath(login.home) or posixpath.basename(home) == login.user
+    return is_home and node.host_files.target_state(f"{home}/.ssh") is not None
 
 
 def _logs_in(node: BaseNode) -> bool:

@@ -33,6 +33,7 @@ from nornir_stack import Chain, Run, Selector, Stage, Survey, all_hosts, connect
 from nornir_stack.changes.gate import ChangeGate
 from nornir_stack.changes.run_state import SignalEvent
 from nornir_stack.commands import Command, Output
+from nornir_stack.connections.shell.session import Account
 from nornir_stack.errors import ConnectError, ConnectReason
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.secret import reveal
@@ -52,6 +53,7 @@ Rows = list[dict[str, Any]]
 DEBIAN_13 = 'ID=debian\nVERSION_ID="13"\nVERSION_CODENAME=trixie\n'
 # Each wait counts as this long, so that a check with a timeout of ten minutes fails in a moment.
 _SECONDS_PER_WAIT = 10.0
+_ROOT = Account("root", "/root")
 _IS_CHANGE: ContextVar[bool] = ContextVar("is_change", default=False)
 
 
@@ -77,6 +79,7 @@ class ScriptedHost:
         folders: The folders that exist, apart from those above `files`.
         sockets: Path, or address and port, to a function that returns a connected socket. Nothing listens elsewhere.
         reachable: With False, no connection opens.
+        account: The login.
         sent: All commands in order, also those that only read.
         statements: All SQL statements that change something, with their values.
     """
@@ -88,6 +91,7 @@ class ScriptedHost:
     folders: set[str] = field(default_factory=set)
     sockets: dict[str | tuple[str, int], Callable[[], socket.socket]] = field(default_factory=dict)
     reachable: bool = True
+    account: Account = _ROOT
     sent: list[Command] = field(default_factory=list)
     statements: list[tuple[str, Any]] = field(default_factory=list)
     _answers: list[tuple[str, Answer]] = field(default_factory=list)
@@ -207,6 +211,7 @@ class _Shell:
         self._host = host
         self.facts: dict[str, object] = {}
         self.locks: dict[str, str] = {}
+        self.account = host.account
 
     @property
     def alive(self) -> bool:

@@ -5,6 +5,7 @@ import hashlib
 import pytest
 
 from nornir_stack import Node, bind, checked_by_login
+from nornir_stack.connections.shell.session import Account
 from nornir_stack.execution.consent import Answer, Consent
 from nornir_stack.execution.executor import execute
 from nornir_stack.file_tasks.unpack import _name_of_mark
@@ -112,6 +113,23 @@ def test_the_mode_of_the_folders_of_the_keys_is_tried(site, path, verdicts):
     """sshd ignores keys that others could replace."""
     answer_logins(site, login=1)
     site.run(bind(use_node, call=lambda node: node.make_directory(path, mode="0777")))
+    assert list_verdicts(site) == verdicts
+
+
+@pytest.mark.parametrize(
+    ("path", "change", "verdicts"),
+    [
+        ("/srv/app", {"mode": "0777"}, ["start", "undo"]),
+        ("/srv/app/.ssh", {"owner": "app"}, ["start", "undo"]),
+        ("/srv/app/.ssh", {"owner": "deploy"}, []),
+        ("/root", {"mode": "0777"}, []),
+    ],
+)
+def test_a_home_need_not_have_the_name_of_its_user(site, path, change, verdicts):
+    site["db1"].account = Account("deploy", "/srv/app/")
+    site["db1"].files["/srv/app/.ssh/authorized_keys"] = "old\n"
+    answer_logins(site, login=1)
+    site.run(bind(use_node, call=lambda node: node.make_directory(path, **change)))
     assert list_verdicts(site) == verdicts
 
 

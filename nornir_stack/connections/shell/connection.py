@@ -47,6 +47,7 @@ class ShellConnection:
         facts: A cache that lasts as long as the connection.
         root: Commands run as root.
         by_sudo: The shell was started by sudo.
+        account: The name and the home of the login.
     """
 
     def __init__(self, transport: Transport, sudo: Sudo | None = None) -> None:
@@ -64,6 +65,7 @@ class ShellConnection:
         self._lock = HostLock(transport.name, self._session.uid, self._run_script)
         self.root = self._session.uid == 0
         self.by_sudo = sudo is not None
+        self.account = self._session.account
 
     @property
     def alive(self) -> bool:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import threading
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from nornir_stack.connections.shell.protocol import PRELUDE, STDIN_END, Reply, nonce, shell_script
 from nornir_stack.errors import AuthenticationError, ConnectError, ConnectReason
@@ -48,6 +49,13 @@ class Transport(Protocol):
     def close(self) -> None: ...
 
 
+class Account(NamedTuple):
+    """The user who has logged in, before any sudo."""
+
+    user: str
+    home: str
+
+
 class Sudo:
     """Tells a shell to become root by sudo, with a password if the host needs one."""
 
@@ -76,7 +84,7 @@ class Session:
         self._greeting = _Greeting(mark)
         self._pending = PendingReply(self._greeting.feed)
         prefix = "" if sudo is None else f"sudo -S -p {self._greeting.prompt} -- " if sudo.password else "sudo -n -- "
-        line = f"echo {self._greeting.login}; exec {prefix}sh -c 'echo {mark}; exec sh'"
+        line = f"{self._greeting.introduction}; exec {prefix}sh -c 'echo {mark}; exec sh'"
         self._process = transport.start(line, self._received, self._lost)
         try:
             self._wait_for_greeting(self._pending, sudo)
@@ -88,6 +96,7 @@ class Session:
             self.close()
             raise
         self.pid, self.uid = map(int, reply.out.split())
+        self.account = self._greeting.account
 
     def _wait_for_greeting(self, pending: PendingReply, sudo: Sudo | None) -> None:
         if not pending.woken.wait(OPEN_SECONDS) or not pending.done:
@@ -209,7 +218,9 @@ class _Greeting:
     """Waits for the shell's first line, after all that a login prints, or for sudo's next prompt."""
 
     def __init__(self, mark: str) -> None:
-        self.prompt, self.login = f"{mark}p", f"{mark}l"
+        self.prompt = f"{mark}p"
+        self.introduction = f'printf "%s\\n" "{mark}l $USER {mark}h $HOME"'  # for the login shell, which may be csh or fish
+        self._introduced = re.compile(f"{mark}l (.*) {mark}h (.*)")
         self._line = f"{mark}\n".encode()
         self._streams = (bytearray(), bytearray())
         self._prompts = 0
@@ -221,12 +232,21 @@ class _Greeting:
     @property
     def has_login_shell(self) -> bool:
         """The login shell has read its startup files and runs our command."""
-        return self.login.encode() in self._streams[0]
+        return self._find_introduction() is not None
+
+    @property
+    def account(self) -> Account:
+        found = self._find_introduction()
+        return Account(found[1], found[2]) if found else Account("", "")
+
+    def _find_introduction(self) -> re.Match[str] | None:
+        return self._introduced.search(self._streams[0].decode("utf-8", "surrogateescape"))
 
     @property
     def other_output(self) -> str:
         """The end of what was printed instead of the shell's first line."""
-        text = b" ".join(self._streams[::-1]).decode("utf-8", "replace").replace(self.prompt, "").replace(self.login, "")
+        text = b" ".join(self._streams[::-1]).decode("utf-8", "replace")
+        text = self._introduced.sub("", text.replace(self.prompt, ""))
         return " ".join(redact(text).split())[-300:]
 
     def feed(self, data: bytes, stderr: bool) -> bool:

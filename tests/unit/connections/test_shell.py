@@ -6,7 +6,7 @@ import os
 import signal
 import subprocess
 import threading
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from uuid import uuid4
@@ -676,3 +676,10 @@ def test_requiretty_is_named(tmp_path: Path) -> None:
     (tmp_path / "sudo").write_text("#!/bin/sh\necho 'sudo: sorry, you must have a tty to run sudo' >&2; exit 1\n", "utf-8")
     with pytest.raises(AuthenticationError, match="!requiretty"):
         ShellConnection(LocalTransport(), Sudo(None))
+
+
+def test_the_shell_knows_the_name_and_the_home_of_its_login(monkeypatch):
+    monkeypatch.setenv("USER", r"CORP\new user")
+    monkeypatch.setenv("HOME", "/srv/my app")
+    with closing(ShellConnection(LocalTransport())) as shell:
+        assert shell.account == (r"CORP\new user", "/srv/my app")
