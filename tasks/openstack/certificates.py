@@ -10,12 +10,10 @@ from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import (
-    CONTROLLER,
     address_of,
     cloud_password,
     cloud_secret,
-    controller_settings,
-    get_virtual_ips,
+    get_topology,
     lasting_password,
 )
 from nornir_stack.tasks.system.authority import (
@@ -42,15 +40,12 @@ def cloud_authority(inventory: Inventory) -> Secret:
 
 def permitted_names(inventory: Inventory) -> list[str]:
     """List the domains of the cloud, and the declared networks of its addresses, so that later hosts fit too."""
-    controllers = [inventory.hosts[name] for name in CONTROLLER.resolve(inventory)]
-    domains, addresses = [controller_settings(inventory).dns_name or ""], list(map(address_of, controllers))
-    if virtual_ips := get_virtual_ips(controllers[0]):
-        domains = [virtual_ips.public_name, virtual_ips.internal_name]
-        addresses = [virtual_ips.public_address, virtual_ips.internal_address]
-        addresses += [address_of(inventory.hosts[name]) for name in OPENSTACK_HOSTS.resolve(inventory)]
+    virtual_ips = get_topology(inventory).virtual_ips
+    addresses = [virtual_ips.public_address, virtual_ips.internal_address]
+    addresses += [address_of(inventory.hosts[name]) for name in OPENSTACK_HOSTS.resolve(inventory)]
     declared = [network.cidr for network in networks_of(inventory.defaults).values()]
     networks = {next((str(cidr) for cidr in declared if ip_address(address) in cidr), address) for address in addresses}
-    return [*filter(None, domains), *sorted(networks)]
+    return [virtual_ips.public_name, virtual_ips.internal_name, *sorted(networks)]
 
 
 def trust_authority(task: Task) -> Result[None]:
@@ -69,9 +64,8 @@ def trust_authority(task: Task) -> Result[None]:
 def write_service_certificate(node: Node, path: str, *, group: str) -> None:
     """Write a certificate for the internal virtual IP and for this host. Any host behind that address may answer for it."""
     inventory = node.task.nornir.inventory
-    virtual_ips = get_virtual_ips(inventory.hosts[CONTROLLER.resolve(inventory)[0]])
-    names = [virtual_ips.internal_name, virtual_ips.internal_address] if virtual_ips else []
-    names.append(address_of(node.host))
+    virtual_ips = get_topology(inventory).virtual_ips
+    names = [virtual_ips.internal_name, virtual_ips.internal_address, address_of(node.host)]
     authority = cloud_authority(inventory)
     write_host_certificate(node, authority, *names, ca=AUTHORITY, path=path, owner=f"root:{group}", for_browsers=True)
 

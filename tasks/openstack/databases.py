@@ -16,33 +16,11 @@ from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blo
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.openstack.services.common_options import DATABASE_AUTHORITY
 from nornir_stack.tasks.openstack.services.service import Database, Service
-from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import Topology, database_user, get_topology
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
-MARIADB_CONF = "/etc/mysql/mariadb.conf.d/90-openstack.cnf"
-_OPTIONS = """\
-[mysqld]
-bind-address = {address}
-max_connections = 1000
-# OpenStack does not repeat a transaction that fails with error 1020. MariaDB has this error by default since 11.6.2.
-innodb_snapshot_isolation = OFF
-"""
 _TIMEOUT = 30
 _NO_TABLE, _NO_DATABASE, _DENIED = 1146, 1049, (1044, 1045)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR, ER_*_ACCESS_DENIED
 _REVISIONS = read_script("alembic_revisions.sh")
-
-
-def local_database(task: Task) -> Result[None]:
-    """Install MariaDB on the controller, for a cloud without a Galera cluster."""
-    node = Node(task)
-    require_debian_13(node)
-    topology = get_topology(task.nornir.inventory)
-    packages(task, present=("mariadb-server",))
-    node.write_file(MARIADB_CONF, _OPTIONS.format(address=topology.address), ignore_pending=True)
-    node.run_task(restart_if_stale, unit="mariadb.service", files=[MARIADB_CONF])
-    return node.result()
 
 
 def databases(task: Task) -> Result[tuple[str, ...]]:
@@ -65,8 +43,7 @@ def databases(task: Task) -> Result[tuple[str, ...]]:
         refuse(narrowing_blockers(sql, user, "%", declared))
     for user in grants:
         _create_user(sql, user, native_hash(topology.password(f"database {user}").reveal()))
-        if topology.is_encrypted:
-            _require_tls(sql, user)
+        _require_tls(sql, user)
     for name in names:
         if name not in existing:
             sql.change(f"CREATE DATABASE {quote_identifier(name)} CHARACTER SET utf8mb3", idempotent=True)
@@ -190,7 +167,7 @@ def query_as_service(node: Node, topology: Topology, database: str, sql: str) ->
         RefusedError: The database does not answer or rejects the user.
     """
     address = "{}:{}".format(*topology.database)
-    tls = _tls_context(node) if topology.is_encrypted else None
+    tls = _tls_context(node)
     try:
         return node.gate.read(sql, lambda: list(_fetch(node, topology, database, sql, tls)), ignore_pending=True)
     except pymysql.MySQLError as error:
@@ -217,7 +194,7 @@ def _tls_context(node: Node) -> ssl.SSLContext:
     return context
 
 
-def _fetch(node: Node, topology: Topology, database: str, sql: str, tls: ssl.SSLContext | None) -> Iterable[tuple[Any, ...]]:
+def _fetch(node: Node, topology: Topology, database: str, sql: str, tls: ssl.SSLContext) -> Iterable[tuple[Any, ...]]:
     socket = node.connection.open_socket(topology.database)
     try:
         socket.settimeout(_TIMEOUT)

@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node, volume_service_problems
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
-from nornir_stack.tasks.openstack.databases import databases, local_database, read_database_authority, trust_database
+from nornir_stack.tasks.openstack.databases import databases, read_database_authority, trust_database
 from nornir_stack.tasks.openstack.deployment.access_files import write_access_files
 from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy
 from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_pools, ceph_users
@@ -23,7 +23,6 @@ from nornir_stack.tasks.openstack.deployment.https import (
     check_client,
     https_site,
     move_public_endpoints,
-    moved_endpoints,
     renamed_endpoints,
     require_internal_client,
 )
@@ -41,7 +40,6 @@ from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
 from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
 from nornir_stack.tasks.openstack.keystone.fernet_keys import give_keys, read_fernet_keys
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents, network_node
-from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
@@ -65,6 +63,7 @@ from nornir_stack.tasks.openstack.topology import (
     local_topology,
 )
 from nornir_stack.tasks.openstack.turns import restart_stale_members, take_turns
+from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.master_secret import require_strong
 
 _LOGIN_PAGE = "/horizon/auth/login/"
@@ -89,12 +88,13 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
 
     The chain installs Keystone, Glance, Placement, Nova, Neutron and Swift, each on the hosts of its role. It adds Cinder if a host
     has `cinder: volume_group`, Gnocchi and Ceilometer with `openstack: telemetry`, and Octavia with `openstack: balancer_driver`.
-    Without hosts of the roles network and compute, the chain installs Keystone and Swift only. The databases are on the
-    inventory's Galera cluster, behind its load balancer. Without a cluster they are on the controller. The hosts need Debian 13.
+    Without hosts of the roles network and compute, the chain installs Keystone and Swift only. The hosts need Debian 13.
 
-    If the inventory has hosts of the role ceph, images, volumes and the disks of instances are in Ceph. If the controller is also a
-    load balancer with a public address, all clients use the two virtual IPs, and TLS. An existing cloud cannot change either of these.
-    Such a cloud can have three controllers, from the start or later.
+    All clients use TLS, and the two virtual IPs of the controller's load balancer. The databases are on the inventory's Galera cluster.
+    So run `galera.deploy` and `loadbalancer.deploy` first, or `site.deploy_cloud`, which includes all three.
+
+    If the inventory has hosts of the role ceph, images, volumes and the disks of instances are in Ceph. An existing cloud cannot change
+    this, nor its network driver. With Ceph and OVN, a cloud can have three controllers, from the start or later.
 
     Each host gets the rules of `openstack.deploy_firewall` before its services start.
 
@@ -117,25 +117,16 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
     controllers = run.read(inspect_controller, CONTROLLER, name="controller")
     controllers.require_all()
     old_site = next(filter(None, controllers.values()), None)
-    moved = moved_endpoints(inventory) if topology.https or old_site else ()
 
     run.include(deploy_firewall())
     run.stage("secret", [record_secret], CONTROLLER)
     _deploy_foundation(run, topology)
     order = _deploy_keystone(run, topology, timeout)
-    if topology.https:
-        _deploy_https(run, topology, old_site)
+    _deploy_https(run, topology, old_site)
     if _has_more_apis(topology):
         run.stage("rabbitmq", [rabbitmq], hosts(topology.controller), background=True)
-    client_check = [check_client] if moved else []
-    run.stage("register services", [*client_check, register_services], CLOUD)
+    run.stage("register services", [check_client, register_services], CLOUD)
     _deploy_services(run, topology, order, timeout)
-
-    # Users always have endpoints that answer: HTTPS starts before they move, and ends afterwards.
-    if moved:
-        run.include(move_public_endpoints(moved=moved))
-    if moved and not topology.https:
-        run.stage("https", [https_site], CONTROLLER)
     if horizon:
         page_answers = Check(login_page_status, login_page_problems, CONTROLLER, timeout=120)
         take_turns(run, "horizon", deploy_horizon, order, after=page_answers)
@@ -147,10 +138,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
 def access_info(task: Task, *, horizon: bool) -> Result[AccessInfo]:
     """Show where to log in."""
     topology = get_topology(task.nornir.inventory)
-    dashboard = f"{'https' if topology.https else 'http'}://{topology.public_host}/horizon/" if horizon else "none"
-    access = AccessInfo(dashboard, f"{topology.keystone_url}/v3")
-    if topology.https:
-        access = replace(access, keystone=f"https://{topology.public_host}/identity/v3")
+    dashboard = f"https://{topology.public_host}/horizon/" if horizon else "none"
+    access = AccessInfo(dashboard, topology.public_keystone_url)
     if topology.https is True:
         access = replace(access, authority=_TRUST.format(file=AUTHORITY, host=topology.controller))
     return Node(task).result(access)
@@ -159,7 +148,7 @@ def access_info(task: Task, *, horizon: bool) -> Result[AccessInfo]:
 def login_page_status(task: Task) -> Result[int]:
     """Request Horizon's login page from the controller, and return the HTTP status. 0 means no answer."""
     node, topology = Node(task), local_topology(task)
-    base = BaseUrl("https", topology.address, 443) if topology.https else BaseUrl("http", topology.address, 80)
+    base = BaseUrl("https", topology.address, 443)
     return node.result(http_get(node, base, _LOGIN_PAGE).status)
 
 
@@ -178,28 +167,23 @@ def _databases_in_cluster(run: Run) -> None:
         )
     topology = get_topology(run.inventory)
     clients = CONTROLLER | hosts(*topology.volume_nodes)
-    if topology.is_encrypted:
-        authorities = run.read(read_database_authority, hosts(synced[0]), name="TLS")
-        authorities.require_all()
-        run.stage("trust", [bind(trust_database, authority=authorities[synced[0]])], clients)
+    authorities = run.read(read_database_authority, hosts(synced[0]), name="TLS")
+    authorities.require_all()
+    run.stage("trust", [bind(trust_database, authority=authorities[synced[0]])], clients)
     run.stage("create databases", [databases], hosts(synced[0]))
     run.stage("keepalive", [set_tcp_keepalive], clients)
 
 
 def _deploy_foundation(run: Run, topology: Topology) -> None:
     """Create what the services need before their first start: databases, pools, and the clusters behind the virtual IPs."""
-    if topology.is_encrypted:
-        run.stage("CA", [trust_authority], OPENSTACK_HOSTS)
-        run.stage("files for clients", [write_access_files], CLOUD)
-    if topology.database_members:
-        run.include(_databases_in_cluster())
-    else:
-        run.stage("databases", [local_database, databases], CONTROLLER)
+    run.stage("names", [hosts_file], OPENSTACK_HOSTS)  # the hosts reach the services by the name of the virtual IP
+    run.stage("CA", [trust_authority], OPENSTACK_HOSTS)
+    run.stage("files for clients", [write_access_files], CLOUD)
+    run.include(_databases_in_cluster())
     ceph_hosts = CLOUD_CEPH.resolve(run.inventory)
     if topology.ceph:  # Ceph takes seconds for each pool, but hardly any processor time
         run.stage("pools", [ceph_pools], hosts(ceph_hosts[0]), background=True)
-    if topology.virtual_ips:
-        _deploy_clusters(run, topology)
+    _deploy_clusters(run, topology)
     if topology.ceph:
         run.stage("users of Ceph", [ceph_users], hosts(ceph_hosts[0]))
     if nodes := ((NETWORK | COMPUTE | STORAGE) - CONTROLLER).resolve(run.inventory):
@@ -260,8 +244,6 @@ def _deploy_keystone(run: Run, topology: Topology, timeout: float) -> list[str]:
 def _deploy_services(run: Run, topology: Topology, order: Sequence[str], timeout: float) -> None:
     """Install all that follows Keystone. `order` has the controllers."""
     has_ovn = topology.runs_instances and topology.network_driver == "ovn"
-    if has_ovn and not topology.virtual_ips:
-        run.stage("ovn", [ovn_databases], CONTROLLER)
     if _has_more_apis(topology):
         _deploy_apis(run, topology, order, timeout)
     if has_ovn:

@@ -16,6 +16,7 @@ from nornir_stack.tasks.openstack.neutron import ovn
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_CLIENTS, write_client_certificate, write_member_certificates
 from nornir_stack.tasks.openstack.secret_record import require_same_secret
 from nornir_stack.tasks.openstack.services.neutron import OVN_FOLDER, OVN_METADATA_AGENT
+from nornir_stack.tasks.openstack.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, Topology, get_topology
@@ -23,10 +24,12 @@ from nornir_stack.tasks.system.authority import expires_soon
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import list_running
 
-# The copy of Galera's CA is not ours to renew, and QEMU's folder may have files of others.
+# The copy of Galera's CA is not ours to renew.
 _FILES = (
     *(f"{certificates.FOLDER}/{name}.pem" for name in ("ca", "server", "internal", "rabbitmq", "erlang")),
     *(f"{OVN_FOLDER}/{name}.pem" for name in ("host", "root", *OVN_CLIENTS)),
+    LIBRARY_TLS.cert,
+    f"{certificates.QEMU_FOLDER}/server-key.pem",
 )
 _PRINT = """for file; do
     if [ -f "$file" ]; then printf '\\035%s\\n' "$file"; sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' -- "$file"; fi
@@ -40,6 +43,7 @@ def renew_certificates(run: Run) -> None:
     HAProxy, Apache, RabbitMQ, Neutron and Octavia restart if they got a new one, which happens about every 20 months. Instances keep
     running. The chain does not renew your own certificate.
     """
+    refuse_other_shape(run)
     found = run.read(expiring_certificates, OPENSTACK_HOSTS | CLOUD_DB, name="certificates")
     due = [host for host, files in found.items() if set(files) - {LIBRARY_TLS.cert}]
     if any(LIBRARY_TLS.cert in files for files in found.values()):
@@ -60,10 +64,7 @@ def renew_certificates(run: Run) -> None:
 def expiring_certificates(task: Task) -> Result[tuple[str, ...]]:
     """List the library's files on this host whose certificate expires soon, or is damaged."""
     node = Node(task)
-    files = [*_FILES, LIBRARY_TLS.cert]
-    if get_topology(task.nornir.inventory).is_encrypted:
-        files.append(f"{certificates.QEMU_FOLDER}/server-key.pem")
-    parts = node.read(sh(_PRINT, *files, label="read the certificates")).stdout.split("\x1d")[1:]
+    parts = node.read(sh(_PRINT, *_FILES, label="read the certificates")).stdout.split("\x1d")[1:]
     texts = dict(part.partition("\n")[::2] for part in parts)
     return node.result(tuple(path for path, text in texts.items() if _is_due(text)))
 
@@ -80,7 +81,7 @@ def check_inventory_is_deployed(task: Task) -> Result[None]:
     node, topology = Node(task), get_topology(task.nornir.inventory)
     require_same_secret(node, topology.secret)
     site = read_site_names(node)
-    if (site.public if site else None) != (topology.public_host if topology.https else None):
+    if site is None or site.public != topology.public_host:
         raise RefusedError(f"{node.name}: the inventory has another public name than the cloud.", run="openstack.deploy")
     return node.result()
 
@@ -93,16 +94,15 @@ def renew_on_host(task: Task) -> Result[None]:
     readers = _renew_for_ovn(node, topology) if topology.runs_instances and topology.network_driver == "ovn" else {}
     if is_controller and topology.https is True:
         readers["apache2.service"] = certificate_files(node, topology)[0]
-    if topology.is_encrypted:
-        node.run_task(certificates.trust_authority)
-        if is_controller:
-            certificates.write_rabbitmq_certificates(node)
-            readers["rabbitmq-server.service"] = certificates.RABBITMQ_CERTIFICATE
-        if is_controller or node.name in get_layout(inventory).nodes:
-            certificates.write_service_certificate(node, certificates.PROXY_CERTIFICATE, group="root")
-            readers[PROXY_UNIT] = certificates.PROXY_CERTIFICATE
-        if COMPUTE.matches(task.host) and topology.compute_driver != "fake":
-            certificates.write_qemu_certificates(node)
+    node.run_task(certificates.trust_authority)
+    if is_controller:
+        certificates.write_rabbitmq_certificates(node)
+        readers["rabbitmq-server.service"] = certificates.RABBITMQ_CERTIFICATE
+    if is_controller or node.name in get_layout(inventory).nodes:
+        certificates.write_service_certificate(node, certificates.PROXY_CERTIFICATE, group="root")
+        readers[PROXY_UNIT] = certificates.PROXY_CERTIFICATE
+    if COMPUTE.matches(task.host) and topology.compute_driver != "fake":
+        certificates.write_qemu_certificates(node)
     for unit in node.run_task(_running_units, units=tuple(readers)) or ():
         node.run_task(restart_if_stale, unit=unit, files=[readers[unit]])
     return node.result()
@@ -119,7 +119,7 @@ def _renew_for_ovn(node: Node, topology: Topology) -> dict[str, str]:
     if (CONTROLLER | NETWORK | COMPUTE).matches(node.host):
         ovn.write_chassis_certificate(node)
         readers[f"{OVN_METADATA_AGENT}.service"] = ovn.CERTIFICATE
-    if node.name == topology.controller and topology.virtual_ips:
+    if node.name == topology.controller:
         write_member_certificates(node)
         for service in topology.services:
             if service.name in OVN_CLIENTS:

@@ -68,22 +68,21 @@ class OpenStackSettings:
 
     address: Address | None = None  # where other hosts reach this one; None: its hostname
     network: Text | None = None  # the inventory's network that must contain the address
-    # In the catalog and in all URLs, instead of the controller's address. All hosts and users must resolve it.
-    dns_name: Domain | None = None
-    # For the dashboard, the public endpoints and the consoles. true: the library creates the certificate.
-    https: HttpsCertificate | bool = False
+    dns_name: Domain | None = None  # of the consoles of a cloud that others installed; None: the controller's address
+    # The certificate of the dashboard, the public endpoints and the consoles. true: the library creates it.
+    https: HttpsCertificate | bool = True
     secret: Secret | None = None
     admin_password: Secret | None = None
     region: Text = "RegionOne"
-    listener: Text = "writes"  # the load balancer's listener for the databases, if the inventory has a Galera cluster
+    listener: Text = "writes"  # the load balancer's listener for the databases
     workers: PositiveInt | None = None  # processes of each API; None: the packages' default
     compute_driver: Literal["kvm", "qemu", "fake"] = "kvm"
     telemetry: bool = False  # install Gnocchi and Ceilometer
     # openvswitch uses Neutron's agents. An existing cloud cannot change its driver.
-    network_driver: Literal["openvswitch", "ovn"] = "openvswitch"
+    network_driver: Literal["openvswitch", "ovn"] = "ovn"
     balancer_driver: Literal["ovn", "fake"] | None = None  # install Octavia; fake: load balancers exist in the database only
     keymap: Keymap | None = None  # of SPICE consoles; None: QEMU's default
-    console_certificate: AbsolutePath | None = None  # on the controller, readable for nova; HTTPS for the consoles alone
+    console_certificate: AbsolutePath | None = None  # for a cloud that others installed: on the controller, readable for nova
     console_key: AbsolutePath | None = None
     # Physical network to Open vSwitch bridge. `neutron.bridge_mappings` writes them for the host's agent.
     bridge_mappings: Mapping[PhysicalNetwork, Device] = field(default_factory=dict)
@@ -97,8 +96,6 @@ class OpenStackSettings:
             raise ValueError("console_certificate and console_key: set both, or none")
         if self.balancer_driver == "ovn" and self.network_driver != "ovn":
             raise ValueError("balancer_driver: 'ovn' needs a cloud with network_driver 'ovn'")
-        if self.https and self.console_certificate:
-            raise ValueError("console_certificate: remove it. The consoles have the certificate of https.")
 
     from_host = staticmethod(address_from_hostname)
 

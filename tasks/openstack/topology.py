@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from typing import Literal
 
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
@@ -23,8 +24,18 @@ CONTROLLER, STORAGE = role("controller"), role("storage")
 NETWORK, COMPUTE = role("network"), role("compute")
 CLOUD_CEPH = CEPH - INSTANCES
 DATABASE_PORT, MEMCACHED_PORT = 3306, 11211
-RABBITMQ_PORT, RABBITMQ_TLS_PORT = 5672, 5671
+RABBITMQ_TLS_PORT = 5671
 _CLOUD_WIDE = ("secret", "admin_password", "region", "https", "network_driver", "balancer_driver", "listener")
+CONVERT = "For a cloud that runs without virtual IPs, run site.convert_cloud."
+_WITHOUT_VIRTUAL_IPS = """\
+{controller}: a cloud needs two virtual IPs. Give this host the roles db and loadbalancer, and these keys, with free addresses:
+  loadbalancer:
+    virtual_address: ADDRESS
+    name: services.cloud.internal
+    public: {{name: {name}, address: ADDRESS}}
+    listeners:
+      {listener}: {{port: 3306, mode: single-writer}}
+{convert}"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,11 +71,9 @@ class Topology:
         controller: Name of that controller. From `get_topology`, it is the first one.
         address: Address of that controller.
         controllers: Name and address of all controllers, in declared order. Empty means only `controller`.
-        dns_name: Name of the controller in URLs. None: its address.
-        https: Whether the public endpoints use HTTPS, or the certificate for it.
+        https: The operator's certificate for the public endpoints. True: the library creates it.
         region: Keystone's region.
         database: Address and port at which services reach their databases.
-        database_members: Members of the Galera cluster that has the databases. Empty: the controller has them.
         secret: The secret from which all passwords of services are derived.
         admin_password: Password of Keystone's user `admin`.
         workers: Processes of each API. None: the packages' default.
@@ -75,7 +84,7 @@ class Topology:
         telemetry: The cloud has Gnocchi and Ceilometer.
         network_driver: `openvswitch` or `ovn`.
         balancer_driver: `ovn` or `fake`. None: the cloud does not have Octavia.
-        virtual_ips: None: clients connect to the controller itself, so the cloud cannot get a second one.
+        virtual_ips: Where clients reach the services. The APIs themselves listen at the loopback address, behind HAProxy.
         ceph: None: images and the disks of instances are files, and volumes are on the volume nodes.
         has_swift: A storage node has devices for Swift.
     """
@@ -84,20 +93,18 @@ class Topology:
     address: str
     region: str
     database: tuple[str, int]
-    database_members: tuple[str, ...]
     secret: Secret
     admin_password: Secret
     workers: int | None
     compute_driver: str
     runs_instances: bool
     console: ConsoleProxy
+    virtual_ips: VirtualIps
     volume_nodes: Mapping[str, CinderSettings] = field(default_factory=dict)
     telemetry: bool = False
-    network_driver: str = "openvswitch"
+    network_driver: str = "ovn"
     balancer_driver: str | None = None
-    dns_name: str | None = None
-    https: HttpsCertificate | bool = False
-    virtual_ips: VirtualIps | None = None
+    https: HttpsCertificate | Literal[True] = True
     ceph: CephStorage | None = None
     has_swift: bool = False
     controllers: Mapping[str, str] = field(default_factory=dict)
@@ -122,34 +129,19 @@ class Topology:
         return dict(controllers if service.is_redundant else controllers[:1])
 
     @property
-    def is_encrypted(self) -> bool:
-        """Whether the services use TLS between hosts. The APIs then listen at the loopback address, behind HAProxy."""
-        return self.virtual_ips is not None
-
-    @property
-    def scheme(self) -> str:
-        """The protocol of internal URLs."""
-        return "https" if self.is_encrypted else "http"
-
-    @property
     def internal_host(self) -> str:
-        """The name or address in internal URLs."""
-        return self.virtual_ips.internal_name if self.virtual_ips else self.dns_name or self.address
+        """The name in internal URLs."""
+        return self.virtual_ips.internal_name
 
     @property
     def public_host(self) -> str:
-        """The name or address in the URLs for users."""
-        return self.virtual_ips.public_name if self.virtual_ips else self.dns_name or self.address
-
-    @property
-    def service_host(self) -> str:
-        """Where services reach RabbitMQ, Glance and the console proxy. Unlike `dns_name`, it needs no name server."""
-        return self.virtual_ips.internal_name if self.virtual_ips else self.address
+        """The name in the URLs for users."""
+        return self.virtual_ips.public_name
 
     @property
     def memcached(self) -> str:
         """Host and port of memcached. With a cache for each controller, a revoked token would stay valid on the others."""
-        return f"{self.service_host if self.virtual_ips else '127.0.0.1'}:{MEMCACHED_PORT}"
+        return f"{self.internal_host}:{MEMCACHED_PORT}"
 
     @property
     def has_volumes(self) -> bool:
@@ -183,13 +175,18 @@ class Topology:
 
     @property
     def keystone_url(self) -> str:
-        return f"{self.scheme}://{self.internal_host}:5000"
+        return f"https://{self.internal_host}:5000"
+
+    @property
+    def public_keystone_url(self) -> str:
+        """Where users log in."""
+        return f"https://{self.public_host}/identity/v3"
 
     @property
     def transport_url(self) -> Secret:
         """The URL of RabbitMQ with its password."""
-        port = RABBITMQ_TLS_PORT if self.is_encrypted else RABBITMQ_PORT
-        return Secret(literal=f"rabbit://openstack:{self.password('messages').reveal()}@{self.service_host}:{port}/")
+        password = self.password("messages").reveal()
+        return Secret(literal=f"rabbit://openstack:{password}@{self.internal_host}:{RABBITMQ_TLS_PORT}/")
 
     def password(self, purpose: str) -> Secret:
         """Return the password for a purpose, such as `database nova`. The same purpose always gives the same password."""
@@ -208,7 +205,7 @@ class Topology:
         user = database_user(database)
         password = self.password(f"database {user}").reveal()
         # Any member may answer at the virtual IP, and a member's certificate has only its own address.
-        tls = f"?ssl_ca={DATABASE_AUTHORITY}&ssl_check_hostname=false" if self.is_encrypted else ""
+        tls = f"?ssl_ca={DATABASE_AUTHORITY}&ssl_check_hostname=false"
         return Secret(literal=f"mysql+pymysql://{user}:{password}@{host}:{port}/{database}{tls}")
 
 
@@ -244,7 +241,7 @@ def get_topology(inventory: Inventory) -> Topology:
     """Return the cloud that the inventory declares.
 
     Raises:
-        UsageError: The inventory does not have a controller, several cannot work together, or a setting is missing.
+        UsageError: The inventory lacks a controller, virtual IPs or a setting, or several controllers cannot work together.
     """
     controllers = CONTROLLER.resolve(inventory)
     if not controllers:
@@ -254,21 +251,31 @@ def get_topology(inventory: Inventory) -> Topology:
     if own.secret is None or own.admin_password is None:
         raise UsageError(f"{host.name}: openstack.secret or openstack.admin_password is missing. Add both to the inventory.")
     address = address_of(host)
-    members = CLOUD_DB.resolve(inventory)
     storage = {name: settings_of(inventory.hosts[name], CinderSettings) for name in STORAGE.resolve(inventory)}
     volume_nodes = {name: settings for name, settings in storage.items() if settings.volume_group}
     ceph = _ceph_storage(inventory)
     if ceph and volume_nodes:
         raise UsageError(f"{next(iter(volume_nodes))}: the cloud has its volumes in Ceph. Remove cinder.volume_group.")
     virtual_ips = get_virtual_ips(host)
-    if virtual_ips:
-        _check_behind_virtual_ips(host.name, own, members)
+    if virtual_ips is None:
+        name = own.dns_name or "cloud.internal"
+        raise UsageError(_WITHOUT_VIRTUAL_IPS.format(controller=host.name, name=name, listener=own.listener, convert=CONVERT))
+    if not CLOUD_DB.resolve(inventory):
+        raise UsageError(f"{host.name}: a cloud has its databases in Galera. Give this host the role db. {CONVERT}")
+    if own.https is False:
+        raise UsageError(f"{host.name}: the public virtual IP has only HTTPS. Remove 'openstack: https: false'. {CONVERT}")
+    if own.dns_name:
+        raise UsageError(f"{host.name}: the virtual IPs have the names of the cloud. Remove openstack.dns_name. {CONVERT}")
+    if own.console_certificate:
+        raise UsageError(
+            f"{host.name}: the consoles have the certificate of openstack.https. Remove openstack.console_certificate and"
+            f" openstack.console_key. {CONVERT}"
+        )
     topology = Topology(
         controller=host.name,
         address=address,
         region=own.region,
-        database=_listener_address(inventory, own.listener) if members else (address, DATABASE_PORT),
-        database_members=members,
+        database=listener_address(inventory, own.listener),
         secret=own.secret,
         admin_password=own.admin_password,
         workers=own.workers,
@@ -279,7 +286,6 @@ def get_topology(inventory: Inventory) -> Topology:
         telemetry=own.telemetry,
         network_driver=own.network_driver,
         balancer_driver=own.balancer_driver,
-        dns_name=own.dns_name,
         https=own.https,
         virtual_ips=virtual_ips,
         ceph=ceph,
@@ -299,10 +305,6 @@ def local_topology(task: Task) -> Topology:
 def redundancy_problems(inventory: Inventory, topology: Topology) -> list[str]:
     """List why the controllers of a cloud could not replace each other."""
     names = list(topology.controllers)
-    if topology.virtual_ips is None:
-        return [
-            f"A cloud without virtual IPs has exactly one host of the role controller. The inventory has: {', '.join(names)}."
-        ]
     problems = []
     if len(names) % 2 == 0:
         problems.append(
@@ -340,15 +342,6 @@ def get_virtual_ips(controller: Host) -> VirtualIps | None:
     )
 
 
-def _check_behind_virtual_ips(controller: str, own: OpenStackSettings, members: tuple[str, ...]) -> None:
-    if not own.https:
-        raise UsageError(f"{controller}: the public virtual IP has only HTTPS. Set openstack.https.")
-    if own.dns_name:
-        raise UsageError(f"{controller}: the virtual IPs have the names of the cloud. Remove openstack.dns_name.")
-    if not members:
-        raise UsageError(f"{controller}: a cloud behind virtual IPs has its databases in Galera. Give this host the role db.")
-
-
 def _ceph_storage(inventory: Inventory) -> CephStorage | None:
     compute_nodes = COMPUTE.resolve(inventory)
     if not (compute_nodes and CLOUD_CEPH.resolve(inventory)):
@@ -361,6 +354,17 @@ def controller_settings(inventory: Inventory) -> OpenStackSettings:
     """Return the settings that apply to the whole cloud. Unlike `get_topology`, this works for a cloud that others installed."""
     controllers = CONTROLLER.resolve(inventory)
     return settings_of(inventory.hosts[controllers[0]], OpenStackSettings) if controllers else OpenStackSettings()
+
+
+def is_own_cloud(inventory: Inventory) -> bool:
+    """Tell whether `openstack.deploy` builds the declared cloud. One that others installed does not have our virtual IPs."""
+    controllers = CONTROLLER.resolve(inventory)
+    return bool(controllers) and get_virtual_ips(inventory.hosts[controllers[0]]) is not None
+
+
+def has_library_certificate(inventory: Inventory) -> bool:
+    """Tell whether the CA of the library has signed the certificate of the public endpoints."""
+    return is_own_cloud(inventory) and controller_settings(inventory).https is True
 
 
 def address_of(host: Host) -> str:
@@ -376,20 +380,17 @@ def address_of(host: Host) -> str:
 
 
 def console_proxy(host: Host) -> ConsoleProxy:
-    """Return the SPICE proxy on this controller."""
+    """Return the SPICE proxy on this controller. In a cloud that others installed, users connect to the proxy itself."""
     own = settings_of(host, OpenStackSettings)
-    virtual_ips = get_virtual_ips(host)
+    if virtual_ips := get_virtual_ips(host):
+        return ConsoleProxy(LOOPBACK, keymap=own.keymap, dns_name=virtual_ips.public_name, behind_https=True)
     return ConsoleProxy(
-        LOOPBACK if virtual_ips else address_of(host),
-        certificate=own.console_certificate,
-        key=own.console_key,
-        keymap=own.keymap,
-        dns_name=virtual_ips.public_name if virtual_ips else own.dns_name,
-        behind_https=bool(own.https),
+        address_of(host), certificate=own.console_certificate, key=own.console_key, keymap=own.keymap, dns_name=own.dns_name
     )
 
 
-def _listener_address(inventory: Inventory, name: str) -> tuple[str, int]:
+def listener_address(inventory: Inventory, name: str) -> tuple[str, int]:
+    """Return the address and the port at which services reach the Galera cluster through this listener."""
     balancers = CLOUD_BALANCERS.resolve(inventory)
     if not balancers:
         raise UsageError(

@@ -13,6 +13,7 @@ from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
+from nornir_stack.tasks.openstack.shape import check_shape
 from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.openstack.upkeep.redundancy import is_one_spare_machine
@@ -77,6 +78,7 @@ def backup(run: Run) -> None:
     store = get_store(inventory, down=states.missing)
     run.refuse(silent_host_blockers(states, inventory, store))
     controllers = [host for host in CONTROLLER.resolve(inventory) if host in states]
+    run.read(check_shape, hosts(*controllers), name="shape").require_all()
     run.read(check_secret, hosts(*controllers), name="secret").require_all()
     run.refuse(unready_blockers(states, controllers[0]))
     if states.missing:

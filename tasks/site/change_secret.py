@@ -26,6 +26,7 @@ from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_contr
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
 from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys, share_newest_keys
 from nornir_stack.tasks.openstack.secret_record import record_secret, require_same_secret
+from nornir_stack.tasks.openstack.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.swift.proxy import UNITS as PROXY_UNITS
@@ -54,6 +55,7 @@ def change_secret(run: Run) -> None:
     file = secret_file(topology.secret)
     run.refuse([*skipped_cloud_blockers(run.inventory), *shared_file_blockers(run.inventory, file)])
     run.refuse(system_blockers(run.read(read_system, OPENSTACK_HOSTS, name="systems", allow_missing=True)))
+    refuse_other_shape(run)
     is_continued = _is_continued(topology.secret)
     if is_continued:
         run.read(check_both_secrets, CONTROLLER, name="controller").require_all()

@@ -10,8 +10,10 @@ from nornir_stack import (
     LibvirtClient,
     OpenStackClient,
     Run,
+    Selector,
     bind,
     chain,
+    hosts,
     settings_of,
 )
 from nornir_stack.tasks.ceph.deploy import check_disks as check_ceph_disks
@@ -30,12 +32,13 @@ from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import download_i
 from nornir_stack.tasks.openstack.nova.instances import deploy_instances
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.secret_record import refuse_doubtful_new_secret
+from nornir_stack.tasks.openstack.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE, read_system, system_blockers
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.site.deployment.access import describe_access, read_access
-from nornir_stack.tasks.site.deployment.lost_controller import refuse_lost_controllers
+from nornir_stack.tasks.site.deployment.lost_controller import has_file, refuse_lost_controllers
 from nornir_stack.tasks.site.machines.growth import growth_blockers
 from nornir_stack.tasks.site.machines.public_address import public_address_problems, reaches_public_address, select_neighbours
 from nornir_stack.tasks.site.machines.requirements import check_machines
@@ -97,6 +100,7 @@ def check_site(run: Run, confirm: str) -> list[str]:
     run.refuse(skipped_cloud_blockers(inventory))
     run.refuse(suite_blockers(inventory))
     run.refuse(growth_blockers(inventory, topology))
+    refuse_other_shape(run, CONTROLLER - _new_control_vms(run))
     if topology.uses_iscsi:
         require_distinct_initiators(run, COMPUTE - VMS)
     if CLOUD_CEPH.resolve(inventory) and not (CLOUD_CEPH & VMS).resolve(inventory):
@@ -155,3 +159,14 @@ def image_file_blockers(nova: NovaSettings) -> list[str]:
     if not missing:
         return []
     return [f"This machine does not have {', '.join(missing)}. Download it, or correct nova: images."]
+
+
+def _new_control_vms(run: Run) -> Selector:
+    """Select the control VMs that no machine has yet. A connection to one would wait in vain, or reach a host of others."""
+    new = []
+    for vm in (CONTROLLER & VMS).resolve(run.inventory):
+        is_defined = bind(has_file, path=f"/etc/libvirt/qemu/{vm}.xml")
+        machines = run.read(is_defined, HYPERVISORS - VMS, name=f"place of {vm}", allow_missing=True)
+        if not any(machines.values()):
+            new.append(vm)
+    return hosts(*new)

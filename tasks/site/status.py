@@ -52,7 +52,7 @@ def status(run: Run, *, textfile: str = "") -> None:
     """
     inventory = run.inventory
     topology = get_topology(inventory)
-    if not (topology.virtual_ips and topology.ceph):
+    if not topology.ceph:
         raise UsageError(
             "This cloud does not have virtual IPs and Ceph, as that of `init --cloud` has. Run maintenance.check_health."
         )

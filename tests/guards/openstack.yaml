@@ -173,7 +173,7 @@ dangerous:
     tests:
       - tests/unit/openstack/deployment/test_deploy_steps.py
   tasks/openstack/deployment/https.py:
-    danger: Removes the site for HTTPS, restarts Apache, and moves public endpoints.
+    danger: Restarts Apache, and moves public endpoints.
     tests:
       - tests/unit/openstack/deployment/test_deploy_steps.py
       - tests/unit/openstack/test_deploy.py

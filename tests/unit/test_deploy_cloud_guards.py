@@ -33,8 +33,7 @@ CHAINS = """deploy_galera deploy_loadbalancer deploy_openstack deploy_s3 deploy_
 deploy_projects deploy_instances"""
 NEUTRON = {"provider_networks": {"public": PUBLIC}, "projects": {"shop": {"cidr": "10.1.0.0/24"}}}
 WEB = {"project": "shop", "image": "debian", "flavor": "small"}
-BALANCER = {"virtual_address": "10.0.0.100", "listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
-SERVICES = ["ctl: hosts_file", "cloud1: deploy_openstack"]
+SERVICES = ["ctl: hosts_file", "cloud1: deploy_galera", "cloud1: deploy_loadbalancer", "cloud1: deploy_openstack"]
 
 
 def part(name: str) -> Chain:
@@ -51,8 +50,9 @@ def set_hardware(host: ScriptedHost) -> None:
 
 def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str, list[str]], **settings: Any) -> Site:
     """Return a site whose controller is also its compute node."""
-    site = Cloud(scripted, monkeypatch, {"compute": ["ctl"], **roles}, **settings).site
+    site = Cloud(scripted, monkeypatch, {"compute": ["ctl"], **roles}, virtual_ips=True, **settings).site
     set_hardware(site["ctl"])
+    monkeypatch.setattr(parts, "select_neighbours", lambda _: hosts())
     for name in CHAINS.split():
         monkeypatch.setattr(parts, name, partial(part, name))
     for name in ("deploy_vms", "deploy_uplinks"):
@@ -98,11 +98,6 @@ def test_equal_iscsi_names_prevent_all_changes(scripted: Script, monkeypatch: py
     assert "the same iSCSI initiator name" in site.refusal(deploy_cloud())
 
 
-def test_a_cluster_without_load_balancer_prevents_the_vms(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    site = new_site(scripted, monkeypatch, {"hypervisor": ["ctl"], "db": ["st1"]})
-    assert "no load balancer" in site.refusal(deploy_cloud())
-
-
 def test_a_cloud_of_another_shape_prevents_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The inventory has lost the role ceph."""
     site = new_site(scripted, monkeypatch, {})
@@ -122,11 +117,11 @@ def test_a_cloud_is_ready_only_if_its_users_reach_it(
 
 
 def test_existing_hosts_get_only_the_declared_parts(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    """No database cluster is bootstrapped, and no VM is created."""
+    """No VM is created."""
     site = new_site(scripted, monkeypatch, {})
     report = site.run(deploy_cloud())
     assert (report.ok, site.changes) == (True, SERVICES)
-    assert [stage.name for stage in report.stages[-3:]] == ["names", "deploy_openstack/deploy_openstack", "result"]
+    assert [stage.name for stage in report.stages[-2:]] == ["deploy_openstack/deploy_openstack", "result"]
 
 
 @pytest.mark.parametrize(("declared", "changes"), [((), SERVICES), (("vm1",), [])])
@@ -164,7 +159,6 @@ def test_images_are_downloaded_first(
     ("roles", "settings", "chains"),
     [
         ({"storage": ["st1"]}, {}, "openstack s3"),
-        ({"db": ["st1"], "loadbalancer": ["st1"]}, {"loadbalancer": BALANCER}, "galera loadbalancer openstack"),
         ({}, {"neutron": {"provider_networks": {"public": PUBLIC}}}, "openstack networks"),
         ({}, {"neutron": NEUTRON, "nova": {"instances": {"web": WEB}}}, "openstack networks projects instances"),
     ],
@@ -177,7 +171,7 @@ def test_declared_parts_run_in_order(
     site.run(deploy_cloud())
     assert site.changes[0].endswith(": hosts_file")  # of any host, because they run in parallel
     assert [change for change in site.changes if "hosts_file" not in change] == [
-        f"cloud1: deploy_{name}" for name in chains.split()
+        f"cloud1: deploy_{name}" for name in ("galera", "loadbalancer", *chains.split())
     ]
 
 
@@ -190,7 +184,7 @@ def test_ceph_comes_before_the_services(scripted: Script, monkeypatch: pytest.Mo
     monkeypatch.setattr(parts, "check_ceph_disks", lambda *_: {})
     monkeypatch.setattr(parts, "deploy_ceph", lambda confirm: part(f"deploy_ceph {confirm}"))
     site.run(deploy_cloud(confirm="token"))
-    assert site.changes == [SERVICES[0], "cloud1: deploy_ceph token", SERVICES[1]]
+    assert site.changes == [SERVICES[0], "cloud1: deploy_ceph token", *SERVICES[1:]]
 
 
 @pytest.mark.parametrize(("mode", "first"), [("routed", []), ("bridged", ["ctl: configure_links"])])

@@ -2,32 +2,26 @@
 
 from collections.abc import Callable, Collection, Sequence
 
-from nornir.core.inventory import Host, Inventory
+from nornir.core.inventory import Host
 
 from nornir_stack import Run, bind, hosts
-from nornir_stack.settings import raw_settings
 from nornir_stack.tasks.openstack.audit import guide, reach
 from nornir_stack.tasks.openstack.audit.listeners import find_undeclared, read_listeners
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
-from nornir_stack.tasks.openstack.topology import CONTROLLER, controller_settings
+from nornir_stack.tasks.openstack.shape import refuse_other_shape
+from nornir_stack.tasks.openstack.topology import CONTROLLER, is_own_cloud
 from nornir_stack.tasks.system.upkeep import Finding, unchecked_hosts
 from nornir_stack.text import join_words
 
 
 def audit_cloud(run: Run, findings: list[Finding], known_ports: Callable[[Host], Collection[int]]) -> list[str]:
     """Add the findings about a cloud, and return what was tried. `known_ports` are those of programs outside the cloud."""
-    if not _has_own_cloud(run.inventory):
+    if not CONTROLLER.resolve(run.inventory):
         return []
+    if not is_own_cloud(run.inventory):
+        return ["The ports and the Security Guide were not checked, because the cloud does not have our virtual IPs."]
+    refuse_other_shape(run)  # its ports would differ from the declared ones
     return [_audit_ports(run, findings, known_ports), _audit_settings(run, findings)]
-
-
-def _has_own_cloud(inventory: Inventory) -> bool:
-    """Tell whether `openstack.deploy` builds the cloud. The ports of another one are not declared."""
-    controllers = [inventory.hosts[name] for name in CONTROLLER.resolve(inventory)]
-    return controller_settings(inventory).secret is not None and not any(
-        raw_settings(host, PackstackSettings) for host in controllers
-    )
 
 
 def _audit_ports(run: Run, findings: list[Finding], known_ports: Callable[[Host], Collection[int]]) -> str:

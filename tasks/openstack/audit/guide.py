@@ -23,7 +23,6 @@ Option = Callable[[str, str, str], str]  # section, name and default, to the val
 _LISTS = {"keystone": "Identity", "nova": "Compute", "cinder": "Block", "glance": "Image", "neutron": "Neutron"}
 _DASHBOARD = read_script("dashboard_settings.sh")
 _REQUEST_BYTES = 114688  # the default of oslo.middleware, which the guide asks for
-_NO_TLS = "only a cloud behind virtual IPs has TLS between its services"
 
 
 @dataclass(frozen=True)
@@ -59,16 +58,15 @@ def run_checklist(task: Task) -> Result[tuple[Outcome, ...]]:
             Outcome("Dashboard-01", "local_settings.py belongs to root:horizon", file.owner == "root:horizon", excuse)
         )
         outcomes.append(Outcome("Dashboard-02", "only Horizon reads local_settings.py", not file.mode & ~0o640))
-        outcomes += _check_dashboard(node, topology)
+        outcomes += _check_dashboard(node)
     return node.result(tuple(outcomes))
 
 
 def _check_service(node: Node, topology: Topology, service: Service, title: str) -> Iterator[Outcome]:
     text = node.read_file(f"/etc/{service.name}/{service.private_files[0]}") or ""
     option = partial(_option, text)
-    encrypted = partial(Outcome, excuse="" if topology.is_encrypted else _NO_TLS)
     if title == "Identity":
-        yield encrypted("Identity-03", "Keystone answers only with TLS", _has_only_tls(node, topology, service))
+        yield Outcome("Identity-03", "Keystone answers only with TLS", _has_only_tls(node, topology, service))
         yield Outcome("Identity-05", "requests have a limit", _has_size_limit(option))
         yield Outcome("Identity-06", "[DEFAULT] admin_token is not set", not option("DEFAULT", "admin_token", ""))
         yield Outcome(
@@ -80,13 +78,13 @@ def _check_service(node: Node, topology: Topology, service: Service, title: str)
     flavor = option("paste_deploy", "flavor", "") if title == "Image" else strategy
     yield Outcome(f"{title}-03", f"{service.name} checks logins with Keystone", flavor.startswith("keystone"))
     uses_tls = all(_uses_tls(option, "keystone_authtoken", name) for name in ("auth_url", "www_authenticate_uri"))
-    yield encrypted(f"{title}-04", f"{service.name} reaches Keystone with TLS", uses_tls)
+    yield Outcome(f"{title}-04", f"{service.name} reaches Keystone with TLS", uses_tls)
     if title == "Compute":
-        yield encrypted("Compute-05", "nova reaches Glance with TLS", _uses_tls(option, "glance", "api_servers"))
+        yield Outcome("Compute-05", "nova reaches Glance with TLS", _uses_tls(option, "glance", "api_servers"))
     elif title == "Block":
-        yield encrypted("Block-05", "cinder reaches Nova with TLS", _uses_tls(option, "nova", "auth_url"))
+        yield Outcome("Block-05", "cinder reaches Nova with TLS", _uses_tls(option, "nova", "auth_url"))
         uses_tls = _uses_tls(option, "DEFAULT", "glance_api_servers", insecure="glance_api_insecure")
-        yield encrypted("Block-06", "cinder reaches Glance with TLS", uses_tls)
+        yield Outcome("Block-06", "cinder reaches Glance with TLS", uses_tls)
         yield Outcome("Block-08", "requests have a limit", _has_size_limit(option))
         has_keys = bool(option("key_manager", "backend", "")) and bool(option("barbican", "barbican_endpoint", ""))
         yield Outcome("Block-09", "volumes can be encrypted", has_keys, "encrypted volumes need Barbican")
@@ -94,7 +92,7 @@ def _check_service(node: Node, topology: Topology, service: Service, title: str)
         methods = option("DEFAULT", "enabled_import_methods", "web-download")
         yield Outcome("Image-05", "[DEFAULT] enabled_import_methods has no download", "download" not in methods)
     else:
-        yield encrypted("Neutron-05", "Neutron answers only with TLS", _has_only_tls(node, topology, service))
+        yield Outcome("Neutron-05", "Neutron answers only with TLS", _has_only_tls(node, topology, service))
 
 
 def _option(text: str, section: str, name: str, default: str) -> str:
@@ -115,13 +113,12 @@ def _has_only_tls(node: Node, topology: Topology, service: Service) -> bool:
     return bool(http_get(node, base).status) and not http_get(node, replace(base, scheme="http")).kind
 
 
-def _check_dashboard(node: Node, topology: Topology) -> Iterator[Outcome]:
+def _check_dashboard(node: Node) -> Iterator[Outcome]:
     settings = json.loads(node.read(sh(_DASHBOARD, label="read the settings of Horizon")).lines[-1])
     switches = {3: "DISALLOW_IFRAME_EMBED", 4: "CSRF_COOKIE_SECURE", 5: "SESSION_COOKIE_SECURE", 6: "SESSION_COOKIE_HTTPONLY"}
     switches |= {8: "disable_password_reveal", 9: "ENFORCE_PASSWORD_CHECK"}
     for number, name in switches.items():
-        excuse = "the cloud does not have HTTPS" if name.endswith("_SECURE") and not topology.https else ""
-        yield Outcome(f"Dashboard-{number:02}", f"{name} is True", settings[name] is True, excuse)
+        yield Outcome(f"Dashboard-{number:02}", f"{name} is True", settings[name] is True)
     yield Outcome("Dashboard-07", "password_autocomplete is off", settings["password_autocomplete"] == "off")  # noqa: S105
     yield Outcome("Dashboard-10", "a password_validator is set", settings["password_validator"] not in {None, ".*"})
 

@@ -1,4 +1,4 @@
-"""The files with which clients on this machine reach a cloud behind virtual IPs."""
+"""The files with which clients on this machine reach a cloud."""
 
 import json
 from pathlib import Path
@@ -14,9 +14,9 @@ _HEADER = "# Written by nornir_stack (openstack.deploy). Copy it for each user, 
 
 
 def access_folder(task: Task) -> Path | None:
-    """Return the folder `access` next to the clouds.yaml of the inventory. None without that file, or without virtual IPs."""
+    """Return the folder `access` next to the clouds.yaml of the inventory. None without that file."""
     clouds_file = (task.host.get_connection_parameters("openstack").extras or {}).get("clouds_file")
-    if not (clouds_file and get_topology(task.nornir.inventory).virtual_ips):
+    if not clouds_file:
         return None
     return Path(clouds_file).expanduser().absolute().with_name("access")
 
@@ -48,7 +48,7 @@ def format_clouds(name: str, topology: Topology, authority_file: Path | None) ->
         f"    region_name: {json.dumps(topology.region)}",
         *([f"    cacert: {json.dumps(str(authority_file))}"] if authority_file else []),
         "    auth:",
-        f"      auth_url: https://{topology.public_host}/identity/v3",
+        f"      auth_url: {topology.public_keystone_url}",
         "      username: admin",
         "      project_name: admin",
         "      user_domain_name: Default",

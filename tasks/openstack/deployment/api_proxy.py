@@ -28,7 +28,6 @@ from nornir_stack.tasks.openstack.topology import (
     MEMCACHED_PORT,
     RABBITMQ_TLS_PORT,
     Topology,
-    VirtualIps,
     address_of,
     get_topology,
 )
@@ -77,10 +76,10 @@ def list_api_ports(topology: Topology) -> dict[str, int]:
     return {**ports, "metadata": METADATA_PORT} if topology.runs_instances else ports
 
 
-def list_listeners(topology: Topology, virtual_ips: VirtualIps, swift_proxies: Mapping[str, str]) -> list[ServiceListener]:
+def list_listeners(topology: Topology, swift_proxies: Mapping[str, str]) -> list[ServiceListener]:
     """List the listeners at the virtual IPs, which pass TLS on as it is. The public one has only those of HTTPS."""
     controllers = topology.controllers
-    internal, public = virtual_ips.internal_address, virtual_ips.public_address
+    internal, public = topology.virtual_ips.internal_address, topology.virtual_ips.public_address
     listeners = []
     for service in topology.services:
         if entry := service.catalog_entry:
@@ -99,7 +98,7 @@ def list_listeners(topology: Topology, virtual_ips: VirtualIps, swift_proxies: M
     return listeners
 
 
-def render_config(inventory: Inventory, virtual_ips: VirtualIps, host: str) -> str:
+def render_config(inventory: Inventory, host: str) -> str:
     """Return the configuration for a controller, or for another host with a proxy of Swift."""
     topology = get_topology(inventory).on(host)
     swift_proxies = {name: address_of(inventory.hosts[name]) for name in get_layout(inventory).nodes}
@@ -109,7 +108,7 @@ def render_config(inventory: Inventory, virtual_ips: VirtualIps, host: str) -> s
         host=host,
         is_redundant=topology.is_redundant,
         is_controller=is_controller,
-        listeners=list_listeners(topology, virtual_ips, swift_proxies) if is_controller else [],
+        listeners=list_listeners(topology, swift_proxies) if is_controller else [],
         apis=list_api_ports(topology) if is_controller else {},
         swift_port=OBJECT_STORE.port,
         has_swift=host in swift_proxies,
@@ -118,7 +117,7 @@ def render_config(inventory: Inventory, virtual_ips: VirtualIps, host: str) -> s
         api_gateway=API_GATEWAY,
         status_port=CLOUD_PROXY_PORT,
         address=address_of(inventory.hosts[host]),
-        name=virtual_ips.internal_name,
+        name=topology.internal_host,
         certificate=PROXY_CERTIFICATE,
         authority=AUTHORITY,
     )
@@ -132,11 +131,9 @@ def api_proxy(task: Task) -> Result[None]:
     """
     node, inventory = Node(task), task.nornir.inventory
     topology = get_topology(inventory)
-    if topology.virtual_ips is None:
-        return node.skipped("the cloud has no virtual IPs")
     packages(task, present=("haproxy",), no_start=True)
     write_service_certificate(node, PROXY_CERTIFICATE, group="root")
-    text = render_config(inventory, topology.virtual_ips, node.name)
+    text = render_config(inventory, node.name)
     if not node.gate.pending:  # HAProxy also reads the certificates
         check_config(node, text)
 

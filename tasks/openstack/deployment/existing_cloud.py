@@ -29,7 +29,7 @@ def inspect_controller(task: Task) -> Result[SiteNames | None]:
 
 def _check_new_names(node: Node, topology: Topology, old_site: SiteNames) -> None:
     """Refuse a new internal name, which running services would not learn, and a public name without its certificate."""
-    if topology.virtual_ips and old_site.internal not in {"", topology.internal_host}:
+    if old_site.internal not in {"", topology.internal_host}:
         raise RefusedError(
             f"{node.name}: the services of this cloud know each other as {old_site.internal}, and that name cannot change."
             " Set it again under 'loadbalancer: name'. Users see only the name under 'public'."

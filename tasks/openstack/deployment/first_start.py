@@ -14,7 +14,6 @@ from nornir_stack.tasks.openstack.topology import Topology
 from nornir_stack.tasks.system import text_files
 from nornir_stack.tasks.system.master_secret import derive_lasting
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.units import write_unit_file
 
 _MEMCACHED_CONF = "/etc/memcached.conf"
@@ -34,11 +33,8 @@ for step in client.resources_update_operations:
 
 
 def _prepare_keystone(node: Node, topology: Topology) -> None:
-    if topology.virtual_ips:
-        node.run_task(text_files.line, path=_MEMCACHED_CONF, text=f"-l {topology.address}")
-        node.run_task(restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
-    else:
-        node.run_task(service, unit="memcached.service", state="started", enabled=True)
+    node.run_task(text_files.line, path=_MEMCACHED_CONF, text=f"-l {topology.address}")
+    node.run_task(restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
     if node.file_state(f"{_TOKEN_KEYS}/0", ignore_pending=True) is None:
         node.make_directory(_TOKEN_KEYS, mode="0700", owner="keystone:keystone")
         # As root, the command would create a log file that the service cannot open.
@@ -52,6 +48,7 @@ def _prepare_keystone(node: Node, topology: Topology) -> None:
             _BOOTSTRAP,
             topology.region,
             f"{topology.keystone_url}/v3",
+            topology.public_keystone_url,
             stdin=Secret(literal=f"{topology.admin_password.reveal()}\n"),
         )
         node.change(script, description="keystone-manage bootstrap", idempotent=True)

@@ -1,6 +1,5 @@
 """HTTPS on the controller: Apache answers for the dashboard, the public endpoints and the consoles."""
 
-import posixpath
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -18,7 +17,7 @@ from nornir_stack import BoundTask, Node, RefusedError, Result, Run, Secret, bin
 from nornir_stack.tasks.openstack.certificates import cloud_authority
 from nornir_stack.tasks.openstack.cloud import CLOUD, read_cloud
 from nornir_stack.tasks.openstack.deployment.api_proxy import SWIFT_GATEWAY_PORT
-from nornir_stack.tasks.openstack.deployment.register import service_entries, swift_host
+from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.horizon.deploy import block_default_site
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, catalog, endpoint
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
@@ -28,8 +27,7 @@ from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.topology import Topology, get_topology, local_topology
 from nornir_stack.tasks.system.authority import certificate_names, read_secret_file, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.restart_if_stale import is_stale, restart_if_stale
-from nornir_stack.tasks.system.services import restart_unit
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.templates import render
 
 _LIBRARY_CERTIFICATE = "/etc/nornir-stack/https/server.pem"  # with its key
@@ -67,18 +65,13 @@ def read_site_names(node: Node) -> SiteNames | None:
 
 
 def https_site(task: Task) -> Result[None]:
-    """Configure HTTPS in the controller's Apache, or remove it if the inventory does not declare it.
+    """Configure HTTPS in the controller's Apache.
 
     Raises:
         RefusedError: Clients would not accept the declared certificate.
     """
     node = Node(task)
     topology = local_topology(task)
-    if not topology.https:
-        node.remove_file(SITE)
-        if is_stale(node, "apache2.service", [posixpath.dirname(SITE)]):
-            node.run_task(restart_unit, unit="apache2.service")
-        return node.result()
     files = certificate_files(node, topology)
     packages(task, present=("apache2",))
     block_default_site(node)
@@ -92,19 +85,16 @@ def render_site(inventory: Inventory, certificate: str, key: str, *, host: str =
     topology = get_topology(inventory).on(host)
     apis = API_GATEWAY if topology.is_redundant else LOOPBACK
     entries = [service.catalog_entry for service in topology.services if service.catalog_entry]
-    objects = f"{swift_host(inventory)}:{OBJECT_STORE.port}"
-    if topology.is_encrypted:
-        objects = f"{LOOPBACK}:{SWIFT_GATEWAY_PORT}"
     values = {
         "host": topology.public_host,
         "internal_host": topology.internal_host,
-        "listen": f"{topology.address}:" if topology.virtual_ips else "",  # HAProxy has these ports at the public virtual IP
+        "listen": f"{topology.address}:",  # HAProxy has these ports at the public virtual IP
         "certificate": certificate,
         "key": key,
         "services": {entry.https_path: f"http://{apis}:{entry.port}" for entry in entries},
         "console_path": CONSOLE_PATH,
         "console": f"http://{topology.console.address}:{CONSOLE_PORT}" if topology.runs_instances else "",
-        "objects": f"http://{objects}" if swift_host(inventory) else "",
+        "objects": f"http://{LOOPBACK}:{SWIFT_GATEWAY_PORT}" if topology.has_swift else "",
         "objects_port": OBJECT_STORE.https_port,
     }
     return render(_TEMPLATE.name, _TEMPLATE.read_text(), values)
@@ -112,8 +102,7 @@ def render_site(inventory: Inventory, certificate: str, key: str, *, host: str =
 
 def certificate_files(node: Node, topology: Topology) -> tuple[str, str]:
     """Return the paths of the certificate and of its key. Create or renew the library's own certificate."""
-    address = topology.virtual_ips.public_address if topology.virtual_ips else topology.address
-    names = dict.fromkeys((topology.public_host, address))
+    names = (topology.public_host, topology.virtual_ips.public_address)
     if isinstance(topology.https, HttpsCertificate):
         require_certificate(node, topology.https, topology.public_host)
         return topology.https.certificate, topology.https.key
@@ -151,10 +140,10 @@ def certificate_problem(text: str | None, key: Secret | None, host: str) -> str:
 
 
 def check_client(task: Task) -> Result[None]:
-    """Check that this machine can use the cloud after a change of the setting `https`. Until then, no endpoint has changed.
+    """Check that this machine trusts the certificate of the public endpoints, if it uses them.
 
     Raises:
-        RefusedError: It cannot, because of its entry in clouds.yaml.
+        RefusedError: It does not, because of its entry in clouds.yaml.
     """
     node = Node(task)
     topology = get_topology(task.nornir.inventory)
@@ -168,9 +157,6 @@ def _client_problem(cloud: Any, *, topology: Topology) -> str:
 
     site = f"https://{topology.public_host}"
     login = cloud.config.config["auth"].get("auth_url", "").startswith(f"{site}/")
-    if not topology.https:
-        remedy = f"In clouds.yaml, set auth_url to {topology.keystone_url}/v3."
-        return f"This machine logs in at {site}, which ends with this run. {remedy}" if login else ""
     if login or _uses_public_endpoints(cloud):
         try:
             cloud.session.get(f"{site}/identity", authenticated=False, raise_exc=False)
@@ -207,19 +193,9 @@ def renamed_endpoints(inventory: Inventory, old_name: str) -> tuple[MovedEndpoin
     )
 
 
-def moved_endpoints(inventory: Inventory) -> tuple[MovedEndpoint, ...]:
-    """Return the public endpoints with the URLs that they had before the setting `https` changed, and with their new URLs."""
-    has_https = get_topology(inventory).https
-    return tuple(
-        MovedEndpoint(one.name, one.url, one.https_url) if has_https else MovedEndpoint(one.name, one.https_url, one.url)
-        for one in service_entries(inventory)
-        if one.url
-    )
-
-
 @chain("public endpoints", hosts=CLOUD)
 def move_public_endpoints(run: Run, *, moved: Sequence[MovedEndpoint]) -> None:
-    """Set the public endpoints after the setting `https` or the public name changed. URLs that an operator chose stay."""
+    """Set the public endpoints after the public name changed. URLs that an operator chose stay."""
     catalogs = run.read(catalog, CLOUD)
     run.refuse(catalogs.unreachable_problems())
     for cloud, current in catalogs.items():

@@ -3,21 +3,15 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Secret, read_script, sh
-from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.services import service
 
 _CHECK_USER = read_script("check_rabbitmq_user.sh")
 _SET_USER = read_script("set_rabbitmq_user.sh")
 
 
 def rabbitmq(task: Task) -> Result[None]:
-    """Install RabbitMQ, create the services' user, and delete the user guest if it has its default password."""
+    """Create the services' user in the running RabbitMQ, and delete the user guest if it has its default password."""
     node = Node(task)
-    require_debian_13(node)
-    packages(task, present=("rabbitmq-server",))
-    node.run_task(service, unit="rabbitmq-server.service", state="started", enabled=True)
     password = get_topology(task.nornir.inventory).password("messages")
     line = Secret(literal=f"{password.reveal()}\n")
     check = sh(_CHECK_USER, stdin=line, label="check the user openstack of RabbitMQ")

@@ -11,7 +11,6 @@ from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, Ref
 from nornir_stack.tasks.openstack.cloud import find_project, read_cloud
 from nornir_stack.tasks.openstack.keystone.endpoint_check import INTERFACES
 from nornir_stack.tasks.openstack.services.swift import RESELLER_ROLE, SWIFT
-from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.text import join_words
 
@@ -57,35 +56,24 @@ class KeystoneState:
     lockable: dict[str, str]
 
 
-def swift_host(inventory: Inventory) -> str:
-    """Return where clients reach Swift: the internal virtual IP, or the proxy of the first storage node. Empty without Swift."""
-    proxies = [address for _, address, _ in get_layout(inventory).devices]
-    virtual_ips = get_topology(inventory).virtual_ips
-    if proxies and virtual_ips:
-        return virtual_ips.internal_name
-    return proxies[0] if proxies else ""
-
-
 def service_entries(inventory: Inventory) -> tuple[ServiceEntry, ...]:
     """Return the entries of the cloud's services."""
     topology = get_topology(inventory)
-    addresses = [(service, topology.internal_host) for service in topology.services]
-    if proxy := swift_host(inventory):
-        addresses.append((SWIFT, proxy))
-    return tuple(
-        ServiceEntry(
-            service.name, entry.type, entry.internal_url(topology.scheme, address), entry.https_url(topology.public_host)
-        )
-        if (entry := service.catalog_entry)
-        else ServiceEntry(service.name)
-        for service, address in addresses
-    )
+    services = (*topology.services, SWIFT) if topology.has_swift else topology.services
+    entries = []
+    for service in services:
+        if entry := service.catalog_entry:
+            urls = entry.internal_url(topology.internal_host), entry.https_url(topology.public_host)
+            entries.append(ServiceEntry(service.name, entry.type, *urls))
+        else:
+            entries.append(ServiceEntry(service.name))
+    return tuple(entries)
 
 
 def register_services(task: Task) -> Result[tuple[str, ...]]:
     """Register the services in Keystone, with users, passwords and endpoints.
 
-    Existing endpoints stay as they are. Operators move them to a load balancer, a name or TLS. `keystone.check_endpoints` finds
+    Existing endpoints stay as they are. Operators may have moved them. `keystone.check_endpoints` finds
     the wrong ones.
 
     Returns:
@@ -160,7 +148,7 @@ def _set_endpoints(cloud: OpenStackClient, topology: Topology, state: KeystoneSt
         cloud.change(f"create the service {entry.name}", lambda c: c.identity.create_service(name=entry.name, type=entry.type))
     for interface in INTERFACES:
         if (entry.name, interface) not in state.endpoints:
-            url = entry.https_url if topology.https and interface == "public" else entry.url
+            url = entry.https_url if interface == "public" else entry.url
             cloud.change(
                 f"create the {interface} endpoint of {entry.name}: {url}",
                 partial(_create_endpoint, service=entry.name, interface=interface, region=topology.region, url=url),

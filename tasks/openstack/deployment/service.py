@@ -56,9 +56,9 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
     migrate(node, topology, wanted)
     if service in PREPARE:
         PREPARE[service](node, topology)
-    files = [*configuration, *wanted.own_files, *wanted.uwsgi]
-    if topology.virtual_ips:
-        files += _cluster_files(node, topology, service)
+    files = [*configuration, *wanted.own_files, *wanted.uwsgi, START_OPTIONS]
+    if topology.network_driver == "ovn" and service in OVN_CLIENTS:
+        files.append(write_client_certificate(node, service))
     if service == "neutron" and topology.network_driver == "ovn":
         rebuild_networks(node, topology)
     with one_uptime_check(node):
@@ -73,10 +73,3 @@ def _size_uwsgi(node: Node, topology: Topology, service: Service) -> None:
         processes = {"processes": str(topology.workers)} if topology.workers else {}
         for path in service.uwsgi:
             node.edit_ini(path, "uwsgi", {**processes, "threads": str(service.threads)}, ignore_pending=True)
-
-
-def _cluster_files(node: Node, topology: Topology, service: str) -> list[str]:
-    """Return the further files that a service behind virtual IPs reads at its start. Write its certificate for OVN."""
-    if topology.network_driver == "ovn" and service in OVN_CLIENTS:
-        return [START_OPTIONS, write_client_certificate(node, service)]
-    return [START_OPTIONS]

@@ -21,8 +21,6 @@ RestartSec=1
 
 def follow_virtual_ip(node: Node, topology: Topology, unit: str) -> list[str]:
     """Let a unit of Debian's OpenStack packages follow the virtual IP. Return the files after whose change it must restart."""
-    if topology.virtual_ips is None:
-        return []
     drop_in = f"{unit}.service.d/nornir-stack-standby.conf"
     node.write_file(_PROGRAM, f"#!/bin/sh\n{_SCRIPT}", mode="0755", ignore_pending=True)
     text = _DROP_IN.format(program=_PROGRAM, address=topology.virtual_ips.internal_address, unit=unit)

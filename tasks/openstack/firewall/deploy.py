@@ -41,7 +41,7 @@ from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, Provi
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.shape import check_shape
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWORK
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWORK, get_topology, is_own_cloud
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in
 from nornir_stack.tasks.system.packages import packages
@@ -91,11 +91,12 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
     other firewalls stay as they are. If a host has ufw, firewalld or its own rules, the needed ports are opened there.
 
     The database cluster may serve more than the cloud. So the chain refuses its first rules if they would deny a client that is connected.
-    It also refuses an inventory that gives an existing cloud another network driver, or adds or removes Ceph or the virtual IPs.
+    It also refuses an inventory that gives an existing cloud another network driver, or adds or removes Ceph.
 
     Args:
         lost: Hosts that are down. They keep their old rules.
     """
+    get_topology(run.inventory)  # wrong settings raise here, and not on each host
     remaining = CLOUD_HOSTS - hosts(*lost)
     survey = run.read(read_addresses, remaining, name="addresses", allow_missing=True)
     # The cloud works without one member of its database. No rule of such a host names a node, so its old rules harm no new one.
@@ -128,6 +129,8 @@ def has_old_rules(task: Task) -> Result[bool]:
     present = node.read_file(RULES, ignore_pending=True)
     if present is None:
         return node.result(False)
+    if not is_own_cloud(inventory):  # `deploy_firewall` then says what the inventory lacks
+        return node.result(True)
     return node.result(
         present != desired_rules(inventory, task.host, host_ports(inventory, task.host), read_addresses(task).value)
     )

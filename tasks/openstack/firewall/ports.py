@@ -29,7 +29,6 @@ from nornir_stack.tasks.openstack.topology import (
     DATABASE_PORT,
     MEMCACHED_PORT,
     NETWORK,
-    RABBITMQ_PORT,
     RABBITMQ_TLS_PORT,
     STORAGE,
     Topology,
@@ -92,6 +91,8 @@ def host_ports(inventory: Inventory, host: Host) -> HostPorts:
     """Collect the ports of all roles of a host."""
     topology = get_topology(inventory)
     ports = [*list_cloud_ports(topology), *_foundation_ports(inventory, host)]
+    if topology.has_swift and not ROLES["storage"].matches(host):  # HAProxy has Swift's port at the virtual IP
+        ports.append(Port(SWIFT.name, f"{OBJECT_STORE.port}/tcp", "controller", "private"))
     addresses = service_addresses(host)
     balancer = settings_of(host, LoadBalancer) if CLOUD_BALANCERS.matches(host) else None
     if balancer:
@@ -110,28 +111,22 @@ def host_ports(inventory: Inventory, host: Host) -> HostPorts:
 
 def list_cloud_ports(topology: Topology) -> list[Port]:
     """List the ports of OpenStack's services, and of the programs that `openstack.deploy` installs for them."""
-    everywhere = not topology.is_encrypted  # without HAProxy, these programs listen at all addresses
     ports = [Port("dashboard", "80/tcp", "controller", "anyone", all_addresses=True)]
-    if topology.https:
-        ports += [Port("HTTPS", f"{port}/tcp", "controller", "anyone", all_addresses=True) for port in PUBLIC_PORTS[1:]]
+    ports += [Port("HTTPS", f"{port}/tcp", "controller", "anyone", all_addresses=True) for port in PUBLIC_PORTS[1:]]
     for service in topology.services:
         if entry := service.catalog_entry:
-            clients: Clients = "private" if topology.https else "anyone"
-            ports.append(Port(service.name, f"{entry.port}/tcp", "controller", clients, everywhere))
+            ports.append(Port(service.name, f"{entry.port}/tcp", "controller", "private"))
         ports += service.ports(topology)
     if topology.has_swift:
         ports += SWIFT.ports(topology)
 
-    messages = f"{RABBITMQ_TLS_PORT if topology.is_encrypted else RABBITMQ_PORT}/tcp"
-    ports.append(Port("RabbitMQ", messages, "controller", "nodes", everywhere))
-    ports.append(Port("RabbitMQ", messages, "controller", "controller", everywhere))
+    messages = f"{RABBITMQ_TLS_PORT}/tcp"
+    ports.append(Port("RabbitMQ", messages, "controller", "nodes"))
+    ports.append(Port("RabbitMQ", messages, "controller", "controller"))
     ports += [Port("Erlang", f"{port}/tcp", "controller", "controller", all_addresses=True) for port in (4369, 25672)]
     if topology.volume_nodes:
-        ports.append(Port("RabbitMQ", messages, "controller", "storage", everywhere))
-    if topology.virtual_ips:
-        ports.append(Port("memcached", f"{MEMCACHED_PORT}/tcp", "controller", "controller"))
-    if not topology.database_members:
-        ports.append(Port("MariaDB", f"{DATABASE_PORT}/tcp", "controller", "storage"))
+        ports.append(Port("RabbitMQ", messages, "controller", "storage"))
+    ports.append(Port("memcached", f"{MEMCACHED_PORT}/tcp", "controller", "controller"))
     return ports
 
 
@@ -141,8 +136,8 @@ def _foundation_ports(inventory: Inventory, host: Host) -> list[Port]:
     ports.append(Port("MariaDB", f"{DATABASE_PORT}/tcp", "db", "private"))
     ports += [Port("Galera", numbers, "db", "private", all_addresses=True) for numbers in ("4444/tcp", "4567-4568/tcp")]
     ports += [Port("Galera's health endpoint", f"{port}/tcp", "db", "private") for port in check_ports(host, inventory)]
-    if CLOUD_DB.resolve(inventory):  # any host can store the backups
-        ports += [Port("backups", f"{port}/tcp", "any", "private", all_addresses=True) for port in (TRANSFER_PORT, BINLOG_PORT)]
+    # Any host can store the backups.
+    ports += [Port("backups", f"{port}/tcp", "any", "private", all_addresses=True) for port in (TRANSFER_PORT, BINLOG_PORT)]
     if CLOUD_BALANCERS.matches(host):
         balancer = settings_of(host, LoadBalancer)
         listeners = balancer.listeners

@@ -50,24 +50,20 @@ _KEY = "/etc/openstack-dashboard/local_settings.d/_0102_nornir_stack_key.py"
 
 def dashboard_settings(topology: Topology) -> str:
     """Return Python code that Horizon runs after local_settings.py. Host names that are allowed there stay allowed."""
-    names = [topology.public_host, topology.address, topology.controller, "localhost"]
-    if topology.virtual_ips:
-        names.append(topology.virtual_ips.public_address)
+    names = [topology.public_host, topology.address, topology.controller, "localhost", topology.virtual_ips.public_address]
     hosts = json.dumps(list(dict.fromkeys(names)))
-    secure = bool(topology.https)
-    authority = f"OPENSTACK_SSL_CACERT = {json.dumps(AUTHORITY)}\n" if topology.is_encrypted else ""
     return (
-        f"OPENSTACK_HOST = {json.dumps(topology.service_host)}\n"
+        f"OPENSTACK_HOST = {json.dumps(topology.internal_host)}\n"
         f"OPENSTACK_KEYSTONE_URL = {json.dumps(f'{topology.keystone_url}/v3')}\n"
         f'ALLOWED_HOSTS = [*globals().get("ALLOWED_HOSTS", []), *{hosts}]\n'
         'OPENSTACK_ENDPOINT_TYPE = "internalURL"\n'
-        f"CSRF_COOKIE_SECURE = SESSION_COOKIE_SECURE = {secure}\n"
+        "CSRF_COOKIE_SECURE = SESSION_COOKIE_SECURE = True\n"
         'CONSOLE_TYPE = "SPICE"\n'
         f'OPENSTACK_CINDER_FEATURES = {{"enable_backup": {topology.has_backups}}}\n'
         f'OPENSTACK_IMAGE_BACKEND = {{"image_formats": {json.dumps(_IMAGE_FORMATS)}}}\n'
         'CREATE_IMAGE_DEFAULTS = {"image_visibility": "private"}  # members may not create public images\n'
         'FILE_UPLOAD_TEMP_DIR = "/var/tmp"  # /tmp is in memory\n'
-        f"{_PASSWORD_SETTINGS}{authority}"
+        f"{_PASSWORD_SETTINGS}OPENSTACK_SSL_CACERT = {json.dumps(AUTHORITY)}\n"
     )
 
 

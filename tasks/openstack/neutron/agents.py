@@ -1,6 +1,6 @@
 """Hosts with Neutron's agents, and the agents that the cloud knows."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -15,7 +15,7 @@ from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.defaults import with_defaults
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
-from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
+from nornir_stack.tasks.openstack.neutron.driver import agent_driver_blockers, require_node_driver
 from nornir_stack.tasks.openstack.neutron.ovn import join_chassis, metadata_agent, require_own_chassis
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.services import neutron
@@ -167,7 +167,7 @@ def expected_agents(inventory: Inventory) -> tuple[tuple[str, str], ...]:
 
 
 def agent_problems(
-    survey: Survey[tuple[Agent, ...]], *, expected: Iterable[tuple[str, str]], allow_evacuated: bool = False
+    survey: Survey[tuple[Agent, ...]], *, expected: Sequence[tuple[str, str]], allow_evacuated: bool = False
 ) -> list[str]:
     """Return a problem for each expected agent that does not report to the cloud.
 
@@ -178,6 +178,9 @@ def agent_problems(
     """
     problems = survey.missing_problems()
     for agents in survey.values():
+        switch = next((binary for _, binary in expected if binary in neutron.SWITCH_AGENT.values()), "")
+        if switch and (blockers := agent_driver_blockers(switch, {agent.binary for agent in agents})):
+            return blockers
         alive = {(agent.host, agent.binary): agent.alive for agent in agents}
         evacuated = {(agent.host, agent.binary) for agent in agents if agent.forced_down}
         for host, binary in expected:

@@ -8,8 +8,10 @@ from nornir_stack import Node, RefusedError, Result, apply_with_rollback, comman
 from nornir_stack.tasks.networking.devices.ovs_bridge import ovs_bridge
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, check_mappings
+from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
+from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.units import write_unit_file
 from nornir_stack.text import parse_pairs
@@ -45,6 +47,7 @@ def compute_bridges(task: Task) -> Result[tuple[str, ...]]:
         RefusedError: A declared device does not exist or is in use, or the host maps a network to another bridge.
     """
     node = Node(task)
+    require_node_driver(node, controller_settings(task.nornir.inventory).network_driver)
     declared = settings_of(task.host, OpenStackSettings).provider_nics
     networks = cloud_settings(task.nornir.inventory, NeutronSettings).provider_networks.values()
     devices: dict[str, ProviderDevice] = {}

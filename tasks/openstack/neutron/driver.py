@@ -1,8 +1,10 @@
 """Keep the network driver of a cloud. With another driver, all instances would lose their networks."""
 
+from collections.abc import Collection
+
 from nornir_stack import Node, RefusedError
 from nornir_stack.remote_files.ini import get_values
-from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_HOST, OVS_AGENT
+from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_HOST, OVS_AGENT, SWITCH_AGENT
 
 
 def require_server_driver(node: Node, declared: str) -> None:
@@ -30,9 +32,23 @@ def server_driver(neutron_conf: str, ml2_conf: str) -> str:
     return "ovn" if "ovn" in map(str.strip, drivers.split(",")) else "openvswitch"
 
 
+def agent_driver_blockers(switch_agent: str, binaries: Collection[str]) -> list[str]:
+    """Report that the agents which Neutron knows belong to another driver than the declared `switch_agent`."""
+    if switch_agent in binaries:
+        return []
+    for driver, agent in SWITCH_AGENT.items():
+        if agent in binaries:
+            return [f"Neutron's agents show that {_describe_other_driver(driver)}"]
+    return []
+
+
 def _require_driver(node: Node, declared: str, present: str) -> None:
     if present not in {"", declared}:
-        raise RefusedError(
-            f"{node.name}: the cloud uses the network driver '{present}', not '{declared}'. A change would disconnect all"
-            f" instances. Set openstack.network_driver to '{present}', or build a new cloud."
-        )
+        raise RefusedError(f"{node.name}: {_describe_other_driver(present)}")
+
+
+def _describe_other_driver(present: str) -> str:
+    return (
+        f"the cloud uses the network driver '{present}'. A change would disconnect all instances."
+        f" Add the line 'network_driver: {present}' under 'openstack:' in defaults.yaml, or build a new cloud."
+    )

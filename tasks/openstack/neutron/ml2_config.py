@@ -8,6 +8,7 @@ from nornir_stack import Node, RefusedError, Result
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_WORKER
 from nornir_stack.tasks.openstack.topology import controller_settings
@@ -31,9 +32,10 @@ def ml2_config(task: Task) -> Result[None]:
     after the other.
 
     Raises:
-        RefusedError: The host does not have the configuration file of ML2.
+        RefusedError: The host does not have the configuration file of ML2, or has another driver than the inventory.
     """
     node = Node(task)
+    require_server_driver(node, controller_settings(task.nornir.inventory).network_driver)
     allow_provider_networks(node)
     for unit in _SERVER_UNITS:
         if not node.gate.pending and service_status(task, unit=unit).value.running:

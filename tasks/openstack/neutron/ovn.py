@@ -1,6 +1,6 @@
-"""OVN: its databases on the controller, and ovn-controller on each network and compute node (a chassis).
+"""OVN on each network and compute node (a chassis), and the listeners of its databases.
 
-The databases do not have passwords. So only the controller itself connects without TLS, and each chassis needs a certificate.
+The databases do not have passwords, so each chassis needs a certificate.
 """
 
 import json
@@ -11,7 +11,6 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.services.neutron import (
-    NORTHBOUND_PORT,
     OVN_CONTROLLER,
     OVN_FOLDER,
     OVN_HOST,
@@ -30,7 +29,7 @@ from nornir_stack.tasks.system.authority import derive_authority, write_host_cer
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
-from nornir_stack.text import format_diff, parse_pairs, url_host
+from nornir_stack.text import format_diff, parse_pairs
 
 AUTHORITY = f"{OVN_FOLDER}/ca.pem"
 CERTIFICATE = f"{OVN_FOLDER}/host.pem"  # with its key
@@ -46,30 +45,10 @@ _QUERY = json.dumps(
 _READ_CHASSIS = '[ ! -s /etc/openvswitch/conf.db ] || ! command -v ovsdb-tool >/dev/null || ovsdb-tool query "$1"'
 _CHASSIS_ROLE = "ovn-controller"
 _GATEWAY = "enable-chassis-as-gw"
-# `systemctl start` returns before the databases answer.
-_WAIT = "for _ in $(seq 120); do ovn-nbctl get-connection && ovn-sbctl get-connection && exit; sleep 0.5; done; exit 1"
 CENTRAL_UNITS = ("ovn-ovsdb-server-nb.service", "ovn-ovsdb-server-sb.service", "ovn-northd.service")
 # Milliseconds. With the default of five seconds, OVN disconnects a busy client, which then reads the whole database again.
 _LISTENER_PROBE = 60000
 _CONTROLLER_PROBE = 5000
-
-
-def ovn_databases(task: Task) -> Result[None]:
-    """Install OVN's two databases and ovn-northd on the controller."""
-    node, topology = Node(task), get_topology(task.nornir.inventory)
-    packages(task, present=("ovn-central",))
-    node.run_task(service, unit="ovn-central.service", state="started", enabled=True)
-    start_parts(node, CENTRAL_UNITS)
-    node.read(sh(_WAIT, label="wait for OVN's databases"))
-    _use_certificate(node, "ovn-sbctl")
-    # Without a restart, the database would go on trusting an old CA.
-    node.run_task(restart_if_stale, unit="ovn-central.service", files=[AUTHORITY])
-    node.read(sh(_WAIT, label="wait for OVN's databases"))
-    address = url_host(topology.address)
-    listen(node, "ovn-nbctl", "connection", f"ptcp:{NORTHBOUND_PORT}:127.0.0.1")
-    listen(node, "ovn-sbctl", "connection", f"ptcp:{SOUTHBOUND_PORT}:127.0.0.1")
-    listen_for_chassis(node, f"pssl:{SOUTHBOUND_PORT}:{address}")
-    return node.result()
 
 
 def require_own_chassis(node: Node, *controllers: str) -> None:
@@ -88,7 +67,7 @@ def require_own_chassis(node: Node, *controllers: str) -> None:
             f"{node.name}: this host belongs to the OVN installation at '{remote}'. Its instances and routers would lose their"
             " networks. Move them away, then run on the host: ovs-vsctl del-ssl -- remove Open_vSwitch . external_ids ovn-remote"
         )
-    _require_own_certificate(node, "ovs-vsctl", certificate)
+    _require_own_certificate(node, certificate)
 
 
 def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
@@ -96,7 +75,7 @@ def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
     node, topology = Node(task), get_topology(task.nornir.inventory)
     # Each start of Open vSwitch takes the name from this file. OVN refuses a known address under a new name.
     node.write_file("/etc/openvswitch/system-id.conf", f"{node.name}\n", ignore_pending=True)
-    _use_certificate(node, "ovs-vsctl")
+    _use_certificate(node)
     wanted = {
         "system-id": node.name,
         "hostname": node.name,  # Neutron binds a port to the chassis with the name that Nova uses.
@@ -169,12 +148,12 @@ def set_external_ids(node: Node, wanted: Mapping[str, str]) -> None:
         )
 
 
-def _require_own_certificate(node: Node, program: str, certificate: str | None) -> None:
+def _require_own_certificate(node: Node, certificate: str | None) -> None:
     """Refuse to replace a certificate of others. A database has only one for all its connections."""
     if certificate and certificate != CERTIFICATE:
         raise RefusedError(
-            f"{node.name}: {program} shows the certificate '{certificate}'. The cloud would replace it, and cut the connections"
-            f" that use it. If you no longer need them, run on the host: {program} del-ssl"
+            f"{node.name}: ovs-vsctl shows the certificate '{certificate}'. The cloud would replace it, and cut the connections"
+            " that use it. If you no longer need them, run on the host: ovs-vsctl del-ssl"
         )
 
 
@@ -184,12 +163,14 @@ def write_chassis_certificate(node: Node) -> None:
     write_host_certificate(node, authority, node.name, ca=AUTHORITY, path=CERTIFICATE, owner="root:root")
 
 
-def _use_certificate(node: Node, program: str) -> None:
-    certificate = parse_pairs(node.read(program, _TIMEOUT, "get-ssl").stdout, ": ").get("Certificate")
-    _require_own_certificate(node, program, certificate)
+def _use_certificate(node: Node) -> None:
+    certificate = parse_pairs(node.read("ovs-vsctl", _TIMEOUT, "get-ssl").stdout, ": ").get("Certificate")
+    _require_own_certificate(node, certificate)
     write_chassis_certificate(node)
     if not certificate:
-        node.change(program, _TIMEOUT, "set-ssl", CERTIFICATE, CERTIFICATE, AUTHORITY, idempotent=True, keeps_connection=True)
+        node.change(
+            "ovs-vsctl", _TIMEOUT, "set-ssl", CERTIFICATE, CERTIFICATE, AUTHORITY, idempotent=True, keeps_connection=True
+        )
 
 
 def listen_for_chassis(node: Node, target: str) -> None:

@@ -14,9 +14,11 @@ from nornir_stack.tasks.openstack.cloud import cloud_settings, find_provider_net
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.neutron.agents import list_physical_networks
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, check_mappings
+from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, L3_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import SINGLE_NETWORK_OPTIONS
+from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.tasks.system.units import write_unit_file
@@ -52,6 +54,7 @@ def bridges(task: Task) -> Result[None]:
     limit the L3 agent to one provider network.
     """
     node = Node(task)
+    require_node_driver(node, controller_settings(task.nornir.inventory).network_driver)
     open_vswitch(task)
     networks = cloud_settings(task.nornir.inventory, NeutronSettings).provider_networks.values()
     mappings = {network.physical_network: network.bridge for network in networks}

@@ -14,6 +14,7 @@ from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.databases import query_as_service
+from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
 from nornir_stack.tasks.openstack.nova.migration_access import migration_access
 from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
 from nornir_stack.tasks.openstack.services.service import Files
@@ -80,6 +81,7 @@ def compute_node(task: Task) -> Result[None]:
     node = Node(task)
     require_debian_13(node)
     topology = get_topology(task.nornir.inventory)
+    require_node_driver(node, topology.network_driver)
     # With the options of its package, nova-compute would wait for a RabbitMQ on this host until systemd ends it.
     packages(task, present=(*nova.COMPUTE_PACKAGES, *neutron.COMPUTE_PACKAGES[topology.network_driver]), no_start=True)
     if topology.uses_iscsi:
@@ -100,8 +102,7 @@ def compute_node(task: Task) -> Result[None]:
         if task.host.has_parent_group("hypervisor"):
             _hide_pools(node)
         node.run_task(migration_access)
-        if topology.is_encrypted:
-            write_qemu_certificates(node)
+        write_qemu_certificates(node)
         _register_next_to_vms(node)
     node.run_task(restart_if_stale, unit="nova-compute.service", files=list(configuration))
     if topology.measures_instances:

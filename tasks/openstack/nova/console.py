@@ -16,7 +16,6 @@ from nornir_stack import (
     chain,
     hosts,
     parses_arguments,
-    settings_of,
 )
 from nornir_stack.tasks.openstack.config.apply import apply_files
 from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get, parse_base_url, parse_path
@@ -31,10 +30,17 @@ from nornir_stack.tasks.openstack.nova.console_check import (
 )
 from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.nova import CONSOLE_PAGE, CONSOLE_PORT, console_options, proxy_tls
-from nornir_stack.tasks.openstack.settings import OpenStackSettings
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, address_of
+from nornir_stack.tasks.openstack.shape import require_virtual_ips
+from nornir_stack.tasks.openstack.topology import (
+    COMPUTE,
+    CONTROLLER,
+    address_of,
+    get_topology,
+    has_library_certificate,
+)
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.master_secret import RECORD
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.services import service
 
@@ -55,7 +61,7 @@ def deploy_console(run: Run) -> None:
     run.explain([*console_problems(configurations), *hard_reboot_warnings(configurations)])
 
     is_consistent = Check(console_status, console_problems, COMPUTE | CONTROLLER)
-    run.stage("certificate", [check_certificate_readable], CONTROLLER)
+    run.stage("certificate", [check_controller], CONTROLLER)
     run.stage("compute", [console_config], COMPUTE - CONTROLLER, serial=1)
     controllers = CONTROLLER.resolve(run.inventory)
     for host in controllers:  # the check of one must not wait for a proxy that the next one has yet to get
@@ -74,7 +80,7 @@ def console_config(task: Task) -> Result[None]:
     proxy = get_console_proxy(task.nornir.inventory)
     sections = console_options(proxy, address_of(task.host))
     if task.host.has_parent_group("controller"):
-        check_certificate_readable(task)
+        check_controller(task)
         firewall(task, purpose="console", ports=[f"{parse_base_url(proxy.url).port}/tcp"], sources=["0.0.0.0/0"])
         sections = merge_sections(sections, proxy_tls(proxy))
     apply_files(task, files={NOVA_CONF: sections})
@@ -104,12 +110,15 @@ def set_proxy_type(lines: list[str]) -> list[str]:
     return [*others[:index], f"{key}spicehtml5", *others[index:]]
 
 
-def check_certificate_readable(task: Task) -> Result[None]:
-    """Check that the proxy's user can read the declared certificate and its key.
+def check_controller(task: Task) -> Result[None]:
+    """Check that the declared URL of the consoles will work: the proxy can read its certificate, or runs behind the virtual IPs.
 
     Without this check, the compute nodes would already give out https URLs when the proxy fails.
     """
     node = Node(task)
+    if node.file_state(RECORD, ignore_pending=True):  # `openstack.deploy` has built this cloud
+        require_virtual_ips(node)
+        get_topology(task.nornir.inventory)
     proxy = get_console_proxy(task.nornir.inventory)
     for path in filter(None, (proxy.certificate, proxy.key)):
         if not node.read("runuser", "-u", "nova", "--", "test", "-r", path, exit_codes=None).ok:
@@ -148,9 +157,8 @@ def console_url(task: Task, *, instance: str, check_spice: bool = True) -> Resul
     if server.status != "ACTIVE":
         raise RefusedError(f"The instance {instance} is {server.status}. Only a running instance has a console.")
     host = server.compute_host or "its compute node"
-    controllers = [task.nornir.inventory.hosts[name] for name in CONTROLLER.resolve(task.nornir.inventory)]
     # Only browsers must trust the library's own certificate. This machine may use the internal endpoints.
-    needs_trust = all(settings_of(one, OpenStackSettings).https is not True for one in controllers)
+    needs_trust = not has_library_certificate(task.nornir.inventory)
     open_console = partial(_open_console, server=found.id, host=host, check_spice=check_spice, needs_trust=needs_trust)
     url = cloud.change(f"open a console of {instance}", open_console)
     return node.result(url or "")

@@ -10,6 +10,7 @@ from nornir_stack.tasks.openstack.cloud import CLOUD
 from nornir_stack.tasks.openstack.firewall.deploy import deploy_firewall
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, network_node
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
+from nornir_stack.tasks.openstack.neutron.driver import agent_driver_blockers
 from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.deregister import COMPUTE_UNITS, deregister_node, stop_compute_services
 from nornir_stack.tasks.openstack.nova.identity import describe_stranded, restore_identity, was_reinstalled
@@ -63,6 +64,7 @@ def add_node(run: Run, *, node: str) -> None:
     """
     nodes = _read_nodes(run)
     run.refuse(role_blockers(nodes, node))
+    run.refuse(agent_driver_blockers(nodes.switch_agent, {binary for _, _, binary in nodes.agents}))
     known = nodes.find(node)
     if known:
         run.refuse(enable_blockers(known))
@@ -86,9 +88,8 @@ def add_node(run: Run, *, node: str) -> None:
         others = [other.host for other in nodes.nodes if other.up and other.host != node and other.host in nodes.declared]
         down = [host for host in nodes.declared if host not in (node, *others)]
         run.include(deploy_firewall(lost=[*down, *dead]))
-        if topology.is_encrypted:
-            run.stage("names", [hosts_file], hosts(node))  # it reaches the services by the name of the virtual IP
-            run.stage("CA", [trust_authority], hosts(node))
+        run.stage("names", [hosts_file], hosts(node))  # it reaches the services by the name of the virtual IP
+        run.stage("CA", [trust_authority], hosts(node))
         run.stage("network", [network_node], hosts(node))
         if node not in NETWORK.resolve(run.inventory):
             run.stage("bridges", [compute_bridges], hosts(node))

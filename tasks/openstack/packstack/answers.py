@@ -3,16 +3,23 @@
 import re
 from collections.abc import Iterator, Mapping
 
-from nornir.core.inventory import Inventory
+from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import Secret, UsageError, settings_of
 from nornir_stack.settings import raw_settings
-from nornir_stack.tasks.openstack.cloud import cloud_settings
+from nornir_stack.tasks.openstack.cloud import CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.packstack.parameters import Parameter, answer_problem, format_value, parameters
-from nornir_stack.tasks.openstack.packstack.settings import Answer, PackstackSettings
-from nornir_stack.tasks.openstack.settings import SwiftSettings
-from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, STORAGE, Topology, address_of, get_topology
+from nornir_stack.tasks.openstack.packstack.settings import Answer, PackstackSettings, get_controller, unsupported_settings
+from nornir_stack.tasks.openstack.settings import OpenStackSettings, SwiftSettings
+from nornir_stack.tasks.openstack.topology import (
+    COMPUTE,
+    NETWORK,
+    STORAGE,
+    address_of,
+    cloud_password,
+    listener_address,
+)
 from nornir_stack.tasks.storage.settings import Storage
 from nornir_stack.tasks.system.settings import System
 
@@ -33,52 +40,40 @@ def get_answers(inventory: Inventory) -> dict[str, Answer]:
     Raises:
         UsageError: packstack cannot install the declared cloud.
     """
-    topology = get_topology(inventory)
-    own = settings_of(inventory.hosts[topology.controller], PackstackSettings)
-    if problems := unsupported_settings(topology):
-        raise UsageError("\n".join(f"{topology.controller}: {problem}" for problem in problems))
+    controller = get_controller(inventory)
+    cloud, address = settings_of(controller, OpenStackSettings), address_of(controller)
+    if cloud.secret is None or cloud.admin_password is None:
+        raise UsageError(
+            f"{controller.name}: openstack.secret or openstack.admin_password is missing. Add both to the inventory."
+        )
+    own = settings_of(controller, PackstackSettings)
+    if problems := unsupported_settings(inventory, controller):
+        raise UsageError("\n".join(f"{controller.name}: {problem}" for problem in problems))
     known = parameters(own.version)
-    found: dict[str, Answer] = dict.fromkeys(_ON_CONTROLLER, topology.address)
-    found |= _nodes(inventory, topology) | _network(inventory, own)
+    found: dict[str, Answer] = dict.fromkeys(_ON_CONTROLLER, address)
+    found |= _nodes(inventory, address) | _network(inventory, own)
     found |= {
-        "CONFIG_KEYSTONE_REGION": topology.region,
-        "CONFIG_KEYSTONE_ADMIN_PW": topology.admin_password,
+        "CONFIG_KEYSTONE_REGION": cloud.region,
+        "CONFIG_KEYSTONE_ADMIN_PW": cloud.admin_password,
         "CONFIG_PROVISION_DEMO": "n",
     }
-    if servers := settings_of(inventory.hosts[topology.controller], System).ntp_servers:
+    if servers := settings_of(controller, System).ntp_servers:
         found["CONFIG_NTP_SERVERS"] = ",".join(map(str, servers))
-    if topology.workers is not None:
-        found["CONFIG_SERVICE_WORKERS"] = topology.workers
-    if topology.compute_driver == "qemu":
+    if cloud.workers is not None:
+        found["CONFIG_SERVICE_WORKERS"] = cloud.workers
+    if cloud.compute_driver == "qemu":
         found["CONFIG_NOVA_LIBVIRT_VIRT_TYPE"] = "qemu"
     services = {*own.services, *_storage_services(inventory)}
-    if topology.telemetry:
+    if cloud.telemetry:
         services.add("ceilometer")
     found |= {name: "y" if name[7:-8].lower() in services else "n" for name in known if _INSTALL.fullmatch(name)}
-    found |= _database(topology, own)  # after the list of services, which does not know about the cluster
-    found |= {name: value for name, value in _passwords(topology, known, found).items() if name not in found}
+    found |= _database(inventory, controller, own)  # after the list of services, which does not know about the cluster
+    found |= {name: value for name, value in _passwords(inventory, known, found).items() if name not in found}
     for name, value in own.answers.items():
         if problem := answer_problem(own.version, name, value):
-            raise UsageError(f"{topology.controller}: packstack.answers.{name}: {problem}")
+            raise UsageError(f"{controller.name}: packstack.answers.{name}: {problem}")
     found |= own.answers
     return {name: found[name] for name in known if name in found and _differs(known[name], found[name])}
-
-
-def unsupported_settings(topology: Topology) -> list[str]:
-    """Name the settings of the cloud that packstack would drop or contradict, each with a remedy."""
-    remedies = {
-        "openstack.https": (topology.https, "Remove it. For the dashboard alone, answer CONFIG_HORIZON_SSL with y."),
-        "openstack.network_driver: ovn": (topology.network_driver == "ovn", "Use openvswitch."),
-        "openstack.balancer_driver": (topology.balancer_driver, "Remove it. packstack does not have Octavia."),
-        "openstack.compute_driver: fake": (topology.compute_driver == "fake", "Use kvm or qemu."),
-        "openstack.dns_name": (topology.dns_name, "Remove it. packstack writes addresses into the catalog."),
-        "the role ceph": (topology.ceph, "Use a storage host with LVM."),
-    }
-    return [
-        f"packstack.deploy cannot install a cloud with {setting}. {remedy}"
-        for setting, (is_set, remedy) in remedies.items()
-        if is_set
-    ]
 
 
 def format_answer_file(answers: Mapping[str, Answer]) -> str:
@@ -95,7 +90,7 @@ def _differs(known: Parameter, value: Answer) -> bool:
     return isinstance(value, Secret) or format_value(value) != known.default
 
 
-def _nodes(inventory: Inventory, topology: Topology) -> dict[str, Answer]:
+def _nodes(inventory: Inventory, address: str) -> dict[str, Answer]:
     compute, network, storage = (
         [address_of(inventory.hosts[name]) for name in role.resolve(inventory)] for role in (COMPUTE, NETWORK, STORAGE)
     )
@@ -105,9 +100,9 @@ def _nodes(inventory: Inventory, topology: Topology) -> dict[str, Answer]:
         raise UsageError(f"packstack supports one storage host. The inventory has {', '.join(STORAGE.resolve(inventory))}.")
     found: dict[str, Answer] = {
         "CONFIG_COMPUTE_HOSTS": ",".join(compute),
-        "CONFIG_NETWORK_HOSTS": ",".join(network or [topology.address]),
+        "CONFIG_NETWORK_HOSTS": ",".join(network or [address]),
     }
-    if storage and storage != [topology.address]:
+    if storage and storage != [address]:
         found |= {"CONFIG_UNSUPPORTED": "y", "CONFIG_STORAGE_HOST": storage[0]}
     if VOLUME_GROUP in _volume_groups(inventory):
         found["CONFIG_CINDER_VOLUMES_CREATE"] = "n"
@@ -126,19 +121,20 @@ def _storage_services(inventory: Inventory) -> Iterator[str]:
         yield "swift"
 
 
-def _database(topology: Topology, own: PackstackSettings) -> dict[str, Answer]:
-    if not topology.database_members:
+def _database(inventory: Inventory, controller: Host, own: PackstackSettings) -> dict[str, Answer]:
+    if not CLOUD_DB.resolve(inventory):
         return {
             "CONFIG_MARIADB_INSTALL": "y",
-            "CONFIG_MARIADB_HOST": topology.address,
-            "CONFIG_MARIADB_PW": topology.password("packstack CONFIG_MARIADB_PW"),
+            "CONFIG_MARIADB_HOST": address_of(controller),
+            "CONFIG_MARIADB_PW": cloud_password(inventory, "packstack CONFIG_MARIADB_PW"),
         }
     if missing := [name for name in ("CONFIG_MARIADB_USER", "CONFIG_MARIADB_PW") if name not in own.answers]:
         raise UsageError(
-            f"{topology.controller}: packstack.answers.{missing[0]} is missing. packstack creates the databases on"
+            f"{controller.name}: packstack.answers.{missing[0]} is missing. packstack creates the databases on"
             " the Galera cluster. Set a user of the cluster who may do this from the controller."
         )
-    return {"CONFIG_MARIADB_INSTALL": "n", "CONFIG_MARIADB_HOST": topology.database[0]}
+    balancer, _ = listener_address(inventory, settings_of(controller, OpenStackSettings).listener)
+    return {"CONFIG_MARIADB_INSTALL": "n", "CONFIG_MARIADB_HOST": balancer}
 
 
 def _network(inventory: Inventory, own: PackstackSettings) -> dict[str, Answer]:
@@ -171,13 +167,13 @@ def _network(inventory: Inventory, own: PackstackSettings) -> dict[str, Answer]:
     return found
 
 
-def _passwords(topology: Topology, known: Mapping[str, Parameter], found: Mapping[str, Answer]) -> dict[str, Answer]:
+def _passwords(inventory: Inventory, known: Mapping[str, Parameter], found: Mapping[str, Answer]) -> dict[str, Answer]:
     """Return the passwords of all installed services. They are derived from one secret, so each run gives the same ones."""
     absent = tuple(f"{name[:-7]}" for name, value in found.items() if _INSTALL.fullmatch(name) and value == "n")
     if "CONFIG_CEILOMETER_" in absent:
         absent += ("CONFIG_GNOCCHI_",)  # packstack installs Gnocchi with Ceilometer
     return {
-        one.name: topology.password(f"packstack {one.name}")
+        one.name: cloud_password(inventory, f"packstack {one.name}")
         for one in known.values()
         if one.kind == "secret"
         and one.default is None

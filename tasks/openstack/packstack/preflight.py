@@ -10,8 +10,8 @@ from nornir_stack import Node, Result, Survey, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.packstack.answers import VOLUME_GROUP
-from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
-from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, STORAGE, address_of, get_topology
+from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings, get_controller
+from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, STORAGE, address_of
 from nornir_stack.tasks.storage.settings import Storage
 
 _READ_FACTS = read_script("read_host_facts.sh")
@@ -67,7 +67,7 @@ def preflight(task: Task) -> Result[HostFacts]:
     node = Node(task)
     inventory = task.nornir.inventory
     arguments = ["-"]
-    if node.name == get_topology(inventory).controller:
+    if node.name == get_controller(inventory).name:
         addresses = [address_of(inventory.hosts[name]) for name in packstack_hosts(inventory)]
         arguments = [settings_of(task.host, PackstackSettings).program, *dict.fromkeys(addresses)]
     script = sh(_READ_FACTS, *arguments, label="read what packstack needs")
@@ -77,7 +77,7 @@ def preflight(task: Task) -> Result[HostFacts]:
 def packstack_hosts(inventory: Inventory) -> tuple[str, ...]:
     """Return the hosts on which packstack installs services."""
     names = {
-        get_topology(inventory).controller,
+        get_controller(inventory).name,
         *(name for one in (NETWORK, COMPUTE, STORAGE) for name in one.resolve(inventory)),
     }
     return tuple(name for name in inventory.hosts if name in names)
@@ -103,14 +103,14 @@ def parse_facts(text: str) -> HostFacts:
 
 def get_requirements(inventory: Inventory) -> Requirements:
     """Return what packstack requires of the declared hosts."""
-    topology = get_topology(inventory)
-    own = settings_of(inventory.hosts[topology.controller], PackstackSettings)
-    network, compute = NETWORK.resolve(inventory) or (topology.controller,), COMPUTE.resolve(inventory)
+    controller = get_controller(inventory)
+    own = settings_of(controller, PackstackSettings)
+    network, compute = NETWORK.resolve(inventory) or (controller.name,), COMPUTE.resolve(inventory)
     provider = [one.nic for one in cloud_settings(inventory, NeutronSettings).provider_networks.values()]
     tunnel = [own.tunnel_nic] if own.tunnel_nic else []
     nics = {name: [*(provider if name in network else ()), *tunnel] for name in (*network, *compute)}
     return Requirements(
-        controller=topology.controller,
+        controller=controller.name,
         addresses={name: address_of(inventory.hosts[name]) for name in packstack_hosts(inventory)},
         nics={name: tuple(dict.fromkeys(several)) for name, several in nics.items()},
         volume_group=tuple(

@@ -4,13 +4,14 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, ClassVar, Literal
 
-from nornir.core.inventory import Inventory
+from nornir.core.inventory import Host, Inventory
 from pydantic import BeforeValidator, Strict
 
-from nornir_stack import NornirStackError, Secret
-from nornir_stack.settings import AbsolutePath, Device, Line, SettingsProblem, Text, data_layers, join_path
+from nornir_stack import NornirStackError, Secret, UsageError, settings_of
+from nornir_stack.settings import AbsolutePath, Device, Line, SettingsProblem, Text, data_layers, join_path, raw_settings
 from nornir_stack.tasks.openstack.packstack.parameters import answer_problem
-from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.openstack.settings import OpenStackSettings
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, get_virtual_ips
 
 
 def _refuse_other_types(value: object) -> object:
@@ -70,11 +71,40 @@ class PackstackSettings:
 
 
 def _installation_problems(inventory: Inventory, host: str) -> list[str]:
-    from nornir_stack.tasks.openstack.packstack.answers import unsupported_settings  # noqa: PLC0415  it imports this module
-
     if not any(PackstackSettings.key in layer for layer in data_layers(inventory.hosts[host])):
         return []  # each controller has the default settings
     try:
-        return unsupported_settings(get_topology(inventory))
+        return unsupported_settings(inventory, inventory.hosts[host])
     except NornirStackError:  # the checks of the other settings report this
         return []
+
+
+def unsupported_settings(inventory: Inventory, controller: Host) -> list[str]:
+    """Name the settings of the cloud that packstack would drop or contradict, each with a remedy."""
+    cloud = settings_of(controller, OpenStackSettings)
+    declares_https = raw_settings(controller, OpenStackSettings).get("https")
+    remedies = {
+        "openstack.https": (declares_https, "Remove it. For the dashboard alone, answer CONFIG_HORIZON_SSL with y."),
+        "OVN": (
+            cloud.network_driver == "ovn",
+            "Add the line 'network_driver: openvswitch' under 'openstack:' in defaults.yaml.",
+        ),
+        "openstack.balancer_driver": (cloud.balancer_driver, "Remove it. packstack does not have Octavia."),
+        "openstack.compute_driver: fake": (cloud.compute_driver == "fake", "Use kvm or qemu."),
+        "openstack.dns_name": (cloud.dns_name, "Remove it. packstack writes addresses into the catalog."),
+        "the role ceph": (CLOUD_CEPH.resolve(inventory), "Use a storage host with LVM."),
+        "virtual IPs": (get_virtual_ips(controller), "Remove 'loadbalancer: public'."),
+    }
+    return [
+        f"packstack.deploy cannot install a cloud with {setting}. {remedy}"
+        for setting, (is_set, remedy) in remedies.items()
+        if is_set
+    ]
+
+
+def get_controller(inventory: Inventory) -> Host:
+    """Return the host that runs packstack. Raise UsageError unless the inventory has exactly one controller."""
+    names = CONTROLLER.resolve(inventory)
+    if len(names) != 1:
+        raise UsageError(f"packstack needs exactly one host of the role controller. The inventory has {len(names)}.")
+    return inventory.hosts[names[0]]

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
 from nornir_stack.tasks.openstack.services import glance
 from nornir_stack.tasks.openstack.services.common_options import (
+    AUTHORITY,
     BEHIND_PROXY,
     CEPH_SHARE,
     ONE_THREAD,
@@ -14,7 +15,6 @@ from nornir_stack.tasks.openstack.services.common_options import (
     keystone_login,
     merge_sections,
     messaging,
-    trust,
 )
 from nornir_stack.tasks.openstack.services.service import (
     CatalogEntry,
@@ -66,8 +66,8 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
             "my_ip": address,
             "transport_url": topology.transport_url,
             "auth_strategy": "keystone",
-            "glance_api_servers": f"{topology.scheme}://{topology.service_host}:9292",
-            **trust(topology, "glance_ca_certificates_file"),
+            "glance_api_servers": f"https://{topology.internal_host}:9292",
+            "glance_ca_certificates_file": AUTHORITY,
         },
         "database": {"connection": topology.database_url("cinder")},
         # Only a service may detach a volume from an instance (CVE-2023-2088).
@@ -165,7 +165,7 @@ CINDER = Service(
     ceph_pools={POOL: "profile rbd", glance.POOL: "profile rbd-read-only"},
     uwsgi=("/etc/cinder/cinder-api-uwsgi.ini",),
     threads=ONE_THREAD,
-    catalog_entry=CatalogEntry("volumev3", "http://{}:8776/v3/%(project_id)s"),
+    catalog_entry=CatalogEntry("volumev3", "https://{}:8776/v3/%(project_id)s"),
     ports=_ports,
     private_files=("cinder.conf", "api-paste.ini", "rootwrap.conf"),
     databases=(Database("cinder", "cinder/db/migrations/versions"),),

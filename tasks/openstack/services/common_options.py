@@ -41,13 +41,8 @@ def keystone_login(topology: Topology, user: str) -> dict[str, Value]:
         "username": user,
         "password": topology.password(f"keystone {user}"),
         "region_name": topology.region,
-        **trust(topology, "cafile"),
+        "cafile": AUTHORITY,  # a client would otherwise parse all CAs of the system for each connection
     }
-
-
-def trust(topology: Topology, option: str) -> dict[str, Value]:
-    """Return the option that names the cloud's CA. A client would otherwise parse all CAs of the system for each connection."""
-    return {option: AUTHORITY} if topology.is_encrypted else {}
 
 
 def authtoken(topology: Topology, user: str) -> dict[str, Value]:
@@ -61,12 +56,10 @@ def authtoken(topology: Topology, user: str) -> dict[str, Value]:
 
 
 def messaging(topology: Topology) -> dict[str, Section]:
-    """Return the section that makes a service use TLS and quorum queues, if the cloud may grow. Classic queues have no copies."""
-    if not topology.virtual_ips:
-        return {}
+    """Return the section that makes a service use TLS and quorum queues. Classic queues have no copies."""
     quorum: Section = {"rabbit_quorum_queue": True, "rabbit_transient_quorum_queue": True}
     heartbeat: Section = {"heartbeat_timeout_threshold": _HEARTBEAT_SECONDS} if topology.is_redundant else {}
-    return {"oslo_messaging_rabbit": {**quorum, **heartbeat, "ssl": True, **trust(topology, "ssl_ca_file")}}
+    return {"oslo_messaging_rabbit": {**quorum, **heartbeat, "ssl": True, "ssl_ca_file": AUTHORITY}}
 
 
 def notifications(topology: Topology) -> dict[str, Section]:

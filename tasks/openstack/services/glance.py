@@ -61,7 +61,7 @@ def _configuration(topology: Topology) -> Files:
     sections: dict[str, Section] = {
         "DEFAULT": {
             **({"transport_url": topology.transport_url} if topology.telemetry else {}),
-            **({"bind_host": LOOPBACK} if topology.is_encrypted else {}),
+            "bind_host": LOOPBACK,
             **workers(topology, "workers"),
         },
         **messaging(topology),
@@ -90,7 +90,7 @@ GLANCE = Service(
     defaults={GLANCE_CONF: {"DEFAULT": {"enabled_import_methods": "[glance-direct]"}}},
     private_files=("glance-api.conf", "glance-api-paste.ini", "rootwrap.conf"),
     uwsgi=("/etc/glance/glance-api-uwsgi.ini",),
-    catalog_entry=CatalogEntry("image", "http://{}:9292"),
+    catalog_entry=CatalogEntry("image", "https://{}:9292"),
     databases=(Database("glance", "glance/db/sqlalchemy/alembic_migrations/versions", filled_last="metadef_namespaces"),),
     # The second command fills the catalog from which Horizon offers the properties of images and flavors.
     migrations=(MigrationCommand(("glance-manage", "db_sync")), MigrationCommand(("glance-manage", "db_load_metadefs"))),

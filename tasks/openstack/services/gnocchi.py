@@ -38,7 +38,7 @@ GNOCCHI = Service(
     units=("gnocchi-api", "gnocchi-metricd"),
     configuration=_configuration,
     uwsgi=("/etc/gnocchi/gnocchi-api-uwsgi.ini",),
-    catalog_entry=CatalogEntry("metric", "http://{}:8041"),
+    catalog_entry=CatalogEntry("metric", "https://{}:8041"),
     # gnocchi-upgrade creates the index, then the storage, and at its end the first archive policies.
     databases=(Database("gnocchi", "gnocchi/indexer/alembic/versions", filled_last="archive_policy"),),
     # 128 is the default of Gnocchi's authors. With Debian's 32768 sacks, gnocchi-metricd and MariaDB never rest.

@@ -49,7 +49,7 @@ KEYSTONE = Service(
     # AuthContextMiddleware keeps the token of a request in an attribute that all threads share. With Debian's eight threads, a
     # request can run with the token of another user.
     threads=1,
-    catalog_entry=CatalogEntry("identity", "http://{}:5000/v3"),
+    catalog_entry=CatalogEntry("identity", "https://{}:5000/v3"),
     databases=(Database("keystone", "keystone/common/sql/migrations/versions"),),
     migrations=(MigrationCommand(("keystone-manage", "db_sync")),),
     unsaved_paths=("/etc/keystone/fernet-keys",),  # with them, tokens that were revoked after the backup would be valid again

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.openstack.services.common_options import (
+    AUTHORITY,
     BEHIND_PROXY,
     ONE_THREAD,
     authtoken,
@@ -16,7 +17,6 @@ from nornir_stack.tasks.openstack.services.common_options import (
     merge_sections,
     messaging,
     notifications,
-    trust,
     workers,
 )
 from nornir_stack.tasks.openstack.services.service import (
@@ -105,14 +105,12 @@ def ovn_certificate(user: str) -> str:
 
 
 def ovn_connections(topology: Topology, user: str) -> dict[str, Section]:
-    """Return the section by which a service on the controller reaches OVN's databases. A cluster of them needs TLS."""
+    """Return the section by which a service on the controller reaches OVN's databases."""
     options: dict[str, Value] = {}
-    for database, port in (("nb", NORTHBOUND_PORT), ("sb", SOUTHBOUND_PORT)):
-        options[f"ovn_{database}_connection"] = f"tcp:127.0.0.1:{port}"
-        if topology.virtual_ips:
-            options[f"ovn_{database}_connection"] = ovn_remote(topology.addresses, CONTROLLER_PORTS[database])
-            options[f"ovn_{database}_private_key"] = options[f"ovn_{database}_certificate"] = ovn_certificate(user)
-            options[f"ovn_{database}_ca_cert"] = OVN_AUTHORITIES
+    for database, port in CONTROLLER_PORTS.items():
+        options[f"ovn_{database}_connection"] = ovn_remote(topology.addresses, port)
+        options[f"ovn_{database}_private_key"] = options[f"ovn_{database}_certificate"] = ovn_certificate(user)
+        options[f"ovn_{database}_ca_cert"] = OVN_AUTHORITIES
     return {"ovn": {**options, **ovn_probe_option(topology)}}
 
 
@@ -178,10 +176,10 @@ def _configuration(topology: Topology) -> Files:
 def metadata_options(topology: Topology) -> Section:
     """Return the options by which an agent passes the requests of instances to Nova's metadata service."""
     return {
-        "nova_metadata_host": topology.service_host,
-        "nova_metadata_protocol": topology.scheme,
+        "nova_metadata_host": topology.internal_host,
+        "nova_metadata_protocol": "https",
         "metadata_proxy_shared_secret": topology.password("metadata"),
-        **trust(topology, "auth_ca_cert"),
+        "auth_ca_cert": AUTHORITY,
     }
 
 
@@ -228,16 +226,13 @@ def agent_configuration(topology: Topology, address: str, *, kernel: bool, netwo
 def _ports(topology: Topology) -> tuple[Port, ...]:
     if topology.network_driver != "ovn":
         return (Port("VXLAN tunnels", "4789/udp", "nodes", "nodes", all_addresses=True),)
-    ports = [
+    return (
         Port("Geneve tunnels", "6081/udp", "nodes", "nodes", all_addresses=True),
-        Port("OVN southbound", f"{SOUTHBOUND_PORT}/tcp", "controller", "nodes", all_addresses=bool(topology.virtual_ips)),
-    ]
-    if topology.virtual_ips:
-        ports += [
-            Port("OVN", f"{port}/tcp", "controller", "controller", all_addresses=True) for port in CONTROLLER_PORTS.values()
-        ]
-        ports.append(Port("OVN clusters", "6643-6644/tcp", "controller", "controller"))
-    return tuple(ports)
+        Port("OVN southbound", f"{SOUTHBOUND_PORT}/tcp", "controller", "nodes", all_addresses=True),
+        Port("OVN", f"{NORTHBOUND_PORT}/tcp", "controller", "controller", all_addresses=True),
+        Port("OVN", f"{SOUTHBOUND_ADMIN_PORT}/tcp", "controller", "controller", all_addresses=True),
+        Port("OVN clusters", "6643-6644/tcp", "controller", "controller"),
+    )
 
 
 NEUTRON = Service(
@@ -265,7 +260,7 @@ NEUTRON = Service(
     defaults=DNS_DEFAULTS,
     uwsgi=("/etc/neutron/neutron-api-uwsgi.ini",),
     threads=ONE_THREAD,
-    catalog_entry=CatalogEntry("network", "http://{}:9696"),
+    catalog_entry=CatalogEntry("network", "https://{}:9696"),
     ports=_ports,
     private_files=("neutron.conf", "api-paste.ini", "rootwrap.conf"),
     databases=(Database("neutron", "neutron/db/migration/alembic_migrations/versions"),),

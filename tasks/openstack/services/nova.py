@@ -9,6 +9,7 @@ from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
 from nornir_stack.tasks.ceph.settings import FULL
 from nornir_stack.tasks.openstack.services import glance
 from nornir_stack.tasks.openstack.services.common_options import (
+    AUTHORITY,
     BEHIND_PROXY,
     CEPH_SHARE,
     ONE_THREAD,
@@ -17,7 +18,6 @@ from nornir_stack.tasks.openstack.services.common_options import (
     merge_sections,
     messaging,
     notifications,
-    trust,
     workers,
 )
 from nornir_stack.tasks.openstack.services.service import (
@@ -124,7 +124,7 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
         "DEFAULT": {"my_ip": address, "transport_url": topology.transport_url},
         # Neutron gives instances their domain. Nova's own, `novalocal`, does not resolve.
         "api": {"auth_strategy": "keystone", "dhcp_domain": ""},
-        "glance": {"api_servers": f"{topology.scheme}://{topology.service_host}:9292", **trust(topology, "cafile")},
+        "glance": {"api_servers": f"https://{topology.internal_host}:9292", "cafile": AUTHORITY},
         # Always as Nova, so that a compute node has no password of another service.
         "placement": keystone_login(topology, "nova"),
         "neutron": keystone_login(topology, "nova"),
@@ -181,7 +181,7 @@ def compute_configuration(
             **compute["libvirt"],
             "live_migration_uri": _MIGRATION_URI,
             "live_migration_inbound_addr": address,
-            **({"live_migration_with_native_tls": True} if topology.is_encrypted else {}),
+            "live_migration_with_native_tls": True,
         }
     if topology.ceph and topology.compute_driver != "fake":
         compute = merge_sections(compute, _disks_in_ceph(topology.ceph))
@@ -212,7 +212,7 @@ def _disks_in_ceph(ceph: CephStorage) -> dict[str, Section]:
 
 def _ports(topology: Topology) -> tuple[Port, ...]:
     ports = [
-        Port("metadata", f"{METADATA_PORT}/tcp", "controller", "nodes", all_addresses=not topology.is_encrypted),
+        Port("metadata", f"{METADATA_PORT}/tcp", "controller", "nodes"),
         # libvirt gives each instance the first free port from 5900 on. SPICE has no password, and the proxy cannot use TLS to it.
         Port("consoles", "5900-6299/tcp", "compute", "controller"),
         Port("logins for migrations", f"{MIGRATION_PORT}/tcp", "compute", "compute"),
@@ -220,10 +220,6 @@ def _ports(topology: Topology) -> tuple[Port, ...]:
     ]
     if topology.is_redundant:  # each HAProxy may use the others
         ports.append(Port("metadata", f"{METADATA_PORT}/tcp", "controller", "controller"))
-    if not topology.https:
-        ports.append(Port("console proxy", f"{CONSOLE_PORT}/tcp", "controller", "anyone"))
-    elif not topology.is_encrypted:
-        ports.append(Port("console proxy", f"{CONSOLE_PORT}/tcp", "controller", "controller"))
     return tuple(ports)
 
 
@@ -260,7 +256,7 @@ NOVA = Service(
     ceph_pools={POOL: "profile rbd", glance.POOL: "profile rbd"},  # a snapshot of an instance becomes an image
     uwsgi=("/etc/nova/nova-api-uwsgi.ini", "/etc/nova/nova-api-metadata-uwsgi.ini"),
     threads=ONE_THREAD,
-    catalog_entry=CatalogEntry("compute", "http://{}:8774/v2.1"),
+    catalog_entry=CatalogEntry("compute", "https://{}:8774/v2.1"),
     ports=_ports,
     private_files=("nova.conf", "api-paste.ini", "rootwrap.conf"),
     databases=(

@@ -50,7 +50,7 @@ def _ovn_driver(topology: Topology) -> dict[str, Section]:
         # The provider ignores the interface, and would use the public endpoint (ovn_octavia_provider/common/clients.py).
         "neutron": {
             **keystone_login(topology, "octavia"),
-            "endpoint_override": f"{topology.scheme}://{topology.internal_host}:9696",
+            "endpoint_override": f"https://{topology.internal_host}:9696",
         },
         **ovn_connections(topology, "octavia"),
     }
@@ -97,7 +97,7 @@ OCTAVIA = Service(
         )
     },
     uwsgi=("/etc/octavia/octavia-api-uwsgi.ini",),
-    catalog_entry=CatalogEntry("load-balancer", "http://{}:9876"),
+    catalog_entry=CatalogEntry("load-balancer", "https://{}:9876"),
     databases=(Database("octavia", "octavia/db/migration/alembic_migrations/versions"),),
     migrations=(MigrationCommand(("octavia-db-manage", "--config-file=/etc/octavia/octavia.conf", "upgrade", "head")),),
 )

@@ -32,7 +32,7 @@ PLACEMENT = Service(
     units=("placement-api",),
     configuration=_configuration,
     uwsgi=("/etc/placement/placement-api-uwsgi.ini",),
-    catalog_entry=CatalogEntry("placement", "http://{}:8778"),
+    catalog_entry=CatalogEntry("placement", "https://{}:8778"),
     databases=(Database("placement", "placement/db/sqlalchemy/alembic/versions"),),
     migrations=(MigrationCommand(("placement-manage", "db", "sync")),),
 )

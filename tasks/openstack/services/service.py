@@ -66,8 +66,8 @@ class CatalogEntry:
 
     Attributes:
         type: The type of the service.
-        url: Its URL in the internal network, without TLS. `{}` is the address of its host.
-        https_port: The port of the public endpoint with HTTPS. At port 443, each service has a path.
+        url: Its URL in the internal network. `{}` is the name of the internal virtual IP.
+        https_port: The port of the public endpoint. At port 443, each service has a path.
     """
 
     type: str
@@ -83,14 +83,14 @@ class CatalogEntry:
         """The path of the service at port 443, such as `volume` for the type volumev3."""
         return re.sub(r"v\d$", "", self.type)
 
-    def internal_url(self, scheme: str, host: str) -> str:
+    def internal_url(self, host: str) -> str:
         """Return the URL of the internal endpoint."""
-        return scheme + self.url.format(host).removeprefix("http")
+        return self.url.format(host)
 
     def https_url(self, host: str) -> str:
-        """Return the URL of the public endpoint with HTTPS.
+        """Return the URL of the public endpoint.
 
-        >>> CatalogEntry("volumev3", "http://{}:8776/v3/%(project_id)s").https_url("cloud.example.net")
+        >>> CatalogEntry("volumev3", "https://{}:8776/v3/%(project_id)s").https_url("cloud.example.net")
         'https://cloud.example.net/volume/v3/%(project_id)s'
         """
         path = self.url.partition("{}:")[2].partition("/")[2]

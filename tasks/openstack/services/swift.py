@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from nornir_stack.tasks.openstack.topology import Topology
 
 # Clients of S3 sign the path of each request. So Apache must not change the path, and Swift has its own port.
-OBJECT_STORE = CatalogEntry("object-store", "http://{}:8080/v1/AUTH_%(project_id)s", https_port=8443)
+OBJECT_STORE = CatalogEntry("object-store", "https://{}:8080/v1/AUTH_%(project_id)s", https_port=8443)
 RESELLER_ROLE = "ResellerAdmin"  # only its users may set the quota of a project (keystoneauth's `reseller_admin_role`)
 # Server to the programs that run next to it.
 _PROGRAMS = {
@@ -29,9 +29,9 @@ def _rule(files: tuple[str, ...], *servers: str) -> RestartRule:
     return RestartRule(files, units, tuple(f"openstack-{unit}" for unit in units))
 
 
-def _ports(topology: Topology) -> tuple[Port, ...]:
+def _ports(_: Topology) -> tuple[Port, ...]:
     return (
-        Port("swift", f"{OBJECT_STORE.port}/tcp", "storage", "private" if topology.https else "anyone"),
+        Port("swift", f"{OBJECT_STORE.port}/tcp", "storage", "private"),
         Port("Swift's back end", "6200-6202/tcp", "storage", "storage"),  # it asks for no token
         Port("Swift's rsync", "873/tcp", "storage", "storage", all_addresses=True),
     )

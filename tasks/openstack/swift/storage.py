@@ -98,7 +98,7 @@ def storage_node(task: Task) -> Result[None]:
     configuration: Files = {f"/etc/swift/{kind}-server.conf": {"DEFAULT": common} for kind in SERVERS}
     for path, sections in with_defaults(node, configuration, _DEFAULTS).items():
         edit_config(node, path, sections)
-    proxy_files = _configure_proxy(node, address)
+    proxy_files = _configure_proxy(node)
     if len(wanted.devices) > 1:
         _start_rsync(node, sorted({place for _, place, _ in wanted.devices}))
     with one_uptime_check(node):
@@ -154,14 +154,14 @@ def _set_hash_values(node: Node) -> None:
         edit_config(node, HASHES, {"swift-hash": words}, owner=GROUP)
 
 
-def _configure_proxy(node: Node, address: str) -> list[str]:
+def _configure_proxy(node: Node) -> list[str]:
     topology = get_topology(node.task.nornir.inventory)
     text = node.read_file(PROXY_CONF, ignore_pending=True)
     if text is None:
         raise RefusedError(f"{node.name}: {PROXY_CONF} does not exist. Install Swift's proxy first.")
     by = proxy_config.KeystoneLogin(topology.keystone_url, "swift", "service", topology.password("keystone swift").reveal())
     new = proxy_config.with_keystone(text, by, topology.keystone_url)
-    new = proxy_config.with_defaults(new, LOOPBACK if topology.is_encrypted else address, topology.workers)
+    new = proxy_config.with_defaults(new, LOOPBACK, topology.workers)
     realms = parse_ini(node.read_file(_SYNC_REALMS, ignore_pending=True) or "", dialect="paste")
     if not set(realms) - {"DEFAULT"}:
         new = proxy_config.without_container_sync(new)

@@ -30,7 +30,7 @@ from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cl
 from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.nova.settings import GlanceImage, NovaSettings
-from nornir_stack.tasks.openstack.topology import controller_settings
+from nornir_stack.tasks.openstack.topology import has_library_certificate
 from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.configuration import NEEDED_ADDRESSES, PREFIX, usable_network
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, read_features
@@ -198,7 +198,7 @@ def prepare_tempest(task: Task, *, features: CloudFeatures, image: str, user: st
 
 
 def _authority_files(inventory: Inventory) -> dict[str, str]:
-    if controller_settings(inventory).https is not True:
+    if not has_library_certificate(inventory):
         return {}
     return {"ca.pem": authority_certificate(cloud_authority(inventory)).decode()}
 

@@ -43,7 +43,6 @@ def service_paths(inventory: Inventory, host: Host) -> list[str]:
     paths = []
     if CONTROLLER.matches(host):
         paths += [f"/etc/{service.name}" for service in topology.services]
-        paths += filter(None, (topology.console.certificate, topology.console.key))
         if isinstance(topology.https, HttpsCertificate):
             paths += [topology.https.certificate, topology.https.key]
     for service in (*topology.services, SWIFT):

@@ -80,7 +80,7 @@ def get_store(inventory: Inventory, down: Collection[str] = ()) -> Store:
     """
     settings = cloud_settings(inventory, BackupSettings)
     topology = get_topology(inventory)
-    if not (topology.database_members and topology.ceph):
+    if not topology.ceph:
         raise UsageError(
             "This cloud does not have its data in Galera and Ceph, as that of `init --cloud` has. Save its configuration with"
             " maintenance.backup, and a Galera cluster with galera.backup."

@@ -50,9 +50,7 @@ def read_access(task: Task) -> Result[CloudAccess]:
         return {name: outside_address(inventory, state.floating_ip or state.address) for name, state in states.items()}
 
     virtual_ips = topology.virtual_ips
-    dns_record = ""
-    if virtual_ips:
-        dns_record = f"{virtual_ips.public_name}. IN A {outside_address(inventory, virtual_ips.public_address)}"
+    dns_record = f"{virtual_ips.public_name}. IN A {outside_address(inventory, virtual_ips.public_address)}"
     access = CloudAccess(
         **vars(access_info(task, horizon=True).value),
         cloud=node.name,

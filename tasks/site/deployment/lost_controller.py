@@ -12,7 +12,7 @@ from nornir_stack.text import join_words
 def refuse_lost_controllers(run: Run) -> None:
     """Refuse if all controllers are empty, although compute nodes have been part of a cloud that `site.restore` can rebuild."""
     topology = get_topology(run.inventory)
-    if not (topology.ceph and topology.virtual_ips):
+    if not topology.ceph:
         return
     controllers = run.read(bind(has_file, path=RECORD), CONTROLLER, name="earlier cloud", allow_missing=True)
     if controllers.missing or any(controllers.values()):

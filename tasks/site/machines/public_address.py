@@ -18,8 +18,6 @@ _HTTPS_PORT = 443
 def select_neighbours(inventory: Inventory) -> Selector:
     """Select the machines that have an address in the LAN of the public virtual IP. No router stands between them and it."""
     virtual_ips = get_topology(inventory).virtual_ips
-    if not virtual_ips:
-        return hosts()
     machines = (HYPERVISORS & COMPUTE).resolve(inventory)
     return hosts(*(name for name in machines if _is_neighbour(inventory.hosts[name], virtual_ips.public_address)))
 
@@ -35,7 +33,7 @@ def _is_neighbour(machine: Host, public_address: str) -> bool:
 def reaches_public_address(task: Task) -> Result[bool]:
     """Connect to the port of the dashboard at the public virtual IP."""
     node, virtual_ips = Node(task), get_topology(task.nornir.inventory).virtual_ips
-    targets = [(virtual_ips.public_address, _HTTPS_PORT)] if virtual_ips else []
+    targets = [(virtual_ips.public_address, _HTTPS_PORT)]
     return node.result(bool(find_open_ports(node, targets)))
 
 
@@ -62,8 +60,6 @@ def virtual_ip_blockers(inventory: Inventory) -> list[str]:
     if not filtered:
         return []
     topology = get_topology(inventory)
-    if topology.virtual_ips is None:
-        return []
     address = ip_address(topology.virtual_ips.public_address)
     blockers = []
     for name, network in filtered.items():

@@ -20,7 +20,7 @@ def check_machines(run: Run) -> list[str]:
     kvm_hosts = COMPUTE.resolve(run.inventory) if topology.compute_driver == "kvm" else []
     problems, untried_kvm = check_hardware(run, (HYPERVISORS | COMPUTE) - VMS, kvm_hosts, name="hardware")
     blockers += problems
-    blockers += check_networks(run, [topology.virtual_ips.public_address] if topology.virtual_ips else [])
+    blockers += check_networks(run, [topology.virtual_ips.public_address])
     blockers += virtual_ip_blockers(run.inventory)
     warnings = []
     for name, systems in _read_all(run, read_space, (HYPERVISORS | CLOUD_CEPH) - VMS, name="space").items():

@@ -6,6 +6,8 @@ import re
 import subprocess
 from typing import TYPE_CHECKING, Any
 
+from nornir.core.inventory import Group
+
 from nornir_stack import Secret
 from nornir_stack.tasks.openstack.services.cinder import CINDER_CONF
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, ML2_CONF, NEUTRON_CONF, OVN_METADATA_INI
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
     from tests.unit.scripted import ScriptedHost, Site
 
 ADDRESSES = {"c1": "192.0.2.10", "c2": "192.0.2.20", "n1": "192.0.2.11", "n2": "192.0.2.12", "s1": "192.0.2.13"}
+VIRTUAL_IP_STATE = "read the state of the virtual IP"  # the guard of load balancers reads this
 COMPUTE_STATE = "/run/libvirt/qemu"  # a part of the script that the guard of compute nodes runs
 _FILES = (
     NOVA_CONF,
@@ -37,9 +40,35 @@ _FILES = (
 )
 
 
-def cloud_fleet(roles: Mapping[str, list[str]], data: Mapping[str, dict[str, Any]] | None = None, **openstack: Any) -> Nornir:
+def add_virtual_ips(nr: Nornir, internal: str = "192.0.2.100", public: str = "198.51.100.100") -> Nornir:
+    """Give the controllers the load balancer of a cloud, and its Galera cluster unless other hosts have one."""
+    inventory = nr.inventory
+    roles = ["loadbalancer"] if "db" in inventory.groups else ["loadbalancer", "db"]
+    for host in inventory.hosts.values():
+        if host.has_parent_group("controller"):
+            for name in roles:
+                host.groups.add(inventory.groups.setdefault(name, Group(name)))
+            host.data.setdefault("galera", {"cluster_name": "cloud", "address": ADDRESSES.get(host.name, "10.0.0.5")})
+            host.data["loadbalancer"] = {
+                "virtual_address": internal,
+                "name": "services.cloud.test",
+                "public": {"name": "cloud.test", "address": public},
+                "listeners": {"writes": {"port": 3306, "mode": "single-writer"}},
+            }
+    return nr
+
+
+def cloud_fleet(
+    roles: Mapping[str, list[str]],
+    data: Mapping[str, dict[str, Any]] | None = None,
+    *,
+    virtual_ips: bool = True,
+    **openstack: Any,
+) -> Nornir:
     """Return an inventory with these roles and the cloud `cloud1`. All hosts of `ADDRESSES` get the settings `openstack`."""
     nr = fleet({"cloud": ["cloud1"], **roles}, data)
+    if virtual_ips:
+        add_virtual_ips(nr)
     secrets = {
         "secret": Secret(literal="the-secret-of-all-q8Zr1mVx4Tn7"),
         "admin_password": Secret(literal="the-word-of-admin"),
@@ -48,7 +77,7 @@ def cloud_fleet(roles: Mapping[str, list[str]], data: Mapping[str, dict[str, Any
         if host.has_parent_group("cloud"):
             host.data["connection"] = "openstack"
         elif name in ADDRESSES:
-            host.data["openstack"] = {"address": ADDRESSES[name], **secrets, **openstack}
+            host.data["openstack"] = {"address": ADDRESSES[name], "network_driver": "openvswitch", **secrets, **openstack}
     return nr
 
 
@@ -72,7 +101,7 @@ def run_script(command: Command, folder: Path, programs: Mapping[str, str], path
 
 def has_firewall(host: ScriptedHost, monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a host have the declared rules and the right owners of its files already."""
-    for read in ("read addresses and routes", "read the firewall", "read owners and modes"):
+    for read in ("read addresses and routes", "read the firewall", "read owners and modes", "look for the CA among"):
         host.answer(read)
     host.answer("read the state of packages", lambda command: "".join(f"ii \t{name}\t1\n" for name in command.argv[4:]))
     monkeypatch.setattr("nornir_stack.tasks.openstack.firewall.deploy._load", lambda *_: None)

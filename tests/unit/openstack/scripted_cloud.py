@@ -11,6 +11,7 @@ from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.tasks.openstack.http_probe import ProbeResult, http_get
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import stand_in
+from tests.unit.openstack.cloud_hosts import VIRTUAL_IP_STATE, add_virtual_ips
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -43,6 +44,8 @@ class Cloud:
         monkeypatch: pytest.MonkeyPatch,
         roles: dict[str, list[str]] | None = None,
         openstack: dict[str, Any] | None = None,
+        *,
+        virtual_ips: bool = False,
         **settings: Any,
     ) -> None:
         secrets = {"secret": Secret(literal="master-word-q8Zr1mVx4Tn7Lb0W"), "admin_password": Secret(literal="admin-word")}
@@ -50,6 +53,9 @@ class Cloud:
         for name, address in ADDRESSES.items():
             data[name] = {"openstack": {**secrets, "address": address, **(openstack or {})}, **settings}
         self.site = scripted(fleet({"controller": ["ctl"], "cloud": ["cloud1"], **(roles or {})}, data))
+        if virtual_ips:
+            add_virtual_ips(self.site.nr, "10.0.0.100", "10.0.1.100")
+            self.site["ctl"].answer(VIRTUAL_IP_STATE, "haproxy\npresent")
         self.services = {"keystone": "identity"}
         self.endpoints: list[SimpleNamespace] = []
         self.listening = {("ctl", 5000): "identity"}

@@ -83,8 +83,7 @@ def test_no_client_names_the_controller(nr: Nornir) -> None:
 
 def test_the_public_virtual_ip_has_only_https(nr: Nornir) -> None:
     topology = get_topology(nr.inventory)
-    assert topology.virtual_ips
-    listeners = api_proxy.list_listeners(topology, topology.virtual_ips, {"control1": CONTROLLER})
+    listeners = api_proxy.list_listeners(topology, {"control1": CONTROLLER})
     assert [listener.port for listener in listeners if listener.address == "172.24.4.2"] == [443, 8443]
 
 
@@ -107,6 +106,7 @@ def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Scri
         "open_ovn_databases",
     ):
         stand_in(monkeypatch, getattr(steps, name), note_task(name))
+    stand_in(monkeypatch, steps.hosts_file, note_task("hosts_file"))
     stand_in(monkeypatch, steps.trust_authority, note_task("trust_authority"))
     stand_in(monkeypatch, steps.node_packages, lambda task: nornir_stack.Node(task).result())
 
@@ -127,6 +127,7 @@ def test_pools_and_clusters_exist_before_the_services(nr: Nornir, scripted: Scri
     assert changes[-1] == "ceph_users"
     changes.remove("ceph_pools")  # in the background
     assert changes == [
+        *["hosts_file"] * 2,
         *["trust_authority"] * 2,
         "write_access_files",
         "databases",
@@ -152,7 +153,6 @@ def test_start_options_of_others_stay() -> None:
         ({glance.GLANCE_CONF: "[DEFAULT]\nenabled_backends = files:file\n"}, None, "cannot move to Ceph"),
         ({glance.GLANCE_CONF: "[DEFAULT]\nenabled_backends = ceph:rbd\n"}, ("host1", "ceph"), "has its data in Ceph"),
         ({"/etc/keystone/fernet-keys/0": "key"}, None, "was built without virtual IPs"),
-        ({PROXY_CONFIG: ""}, ("control1", "loadbalancer"), "is behind virtual IPs"),
         ({PROXY_CONFIG: "listen keystone"}, None, "was built without TLS"),
     ],
 )
@@ -161,8 +161,6 @@ def test_an_existing_cloud_keeps_its_shape(
 ) -> None:
     if role:
         remove_role(nr, *role)
-    if role == ("control1", "loadbalancer"):
-        remove_role(nr, "control1", "db")
     site = scripted(nr)
     site["control1"].files |= files
     assert reason in site.refusal(inspect_controller, on=hosts("control1"))
@@ -210,7 +208,7 @@ def test_the_package_does_not_start_its_own_haproxy(nr: Nornir, scripted: Script
     assert install.call_args.kwargs["no_start"]
 
 
-def test_haproxy_is_set_up_once_and_only_for_virtual_ips(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_haproxy_is_set_up_once(nr: Nornir, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(api_proxy, "sysctl", lambda task, **_: nornir_stack.Node(task).result())
     site = scripted(nr)
     InstalledHost(site["control1"])
@@ -218,9 +216,6 @@ def test_haproxy_is_set_up_once_and_only_for_virtual_ips(nr: Nornir, scripted: S
     site["control1"].answer("read the start of")
     assert reasons(site.run(api_proxy.api_proxy, on=hosts("control1"))) == ""
     assert site.run(api_proxy.api_proxy, on=hosts("control1")).changed == ()
-    for role in ("loadbalancer", "db"):
-        remove_role(nr, "control1", role)
-    assert site.run(api_proxy.api_proxy, on=hosts("control1")).hosts == {"control1": nornir_stack.Status.SKIPPED}
 
 
 @pytest.mark.parametrize(

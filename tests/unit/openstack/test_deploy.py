@@ -7,6 +7,7 @@ import json
 import struct
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -18,7 +19,7 @@ from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF
 from nornir_stack.tasks.openstack.swift.rings import _CREATE_RING, _READ_RINGS, SERVERS
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import note_task, stand_in
-from tests.unit.openstack.scripted_cloud import KEYSTONE, Cloud
+from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import Reply, lose_answer, reasons
 
 if TYPE_CHECKING:
@@ -29,20 +30,19 @@ if TYPE_CHECKING:
 
 steps = import_module(deploy.__module__)
 
-TASKS = """local_database databases deploy_service https_site check_client register_services ovn_databases finish_ovn_rebuild
+TASKS = """databases deploy_service https_site check_client register_services finish_ovn_rebuild
 prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""
-READS = "rabbitmq node_packages record_secret protect_files agent_status cinder_status"
+READS = """rabbitmq node_packages record_secret protect_files agent_status cinder_status hosts_file trust_authority write_access_files
+api_proxy prepare_rabbitmq prepare_ovn open_ovn_databases trust_database set_tcp_keepalive read_database_authority"""
 CHECKS = "agent_problems volume_service_problems"
 DEVICES = ("10.0.0.6", "10.0.0.7")
 WHOLE = {"storage": ["st1"], "compute": ["n1"], "network": ["n1"]}
 STEPS = [
-    "ctl: local_database",
     "ctl: databases",
     "ctl: deploy_service keystone",
     "ctl: https_site",
     "cloud1: check_client",
     "cloud1: register_services",
-    "ctl: ovn_databases",
     *(f"ctl: deploy_service {name}" for name in ("glance", "placement", "nova", "neutron", "cinder", "gnocchi")),
     "ctl: finish_ovn_rebuild",
     "n1: network_node",
@@ -53,7 +53,6 @@ STEPS = [
     "st1: volume_node",
     "ctl: discover_hosts",
     "ctl: deploy_service ceilometer",
-    "cloud1: correct the public endpoint of keystone: https://10.0.0.5/identity/v3",
     "ctl: deploy_horizon",
     "cloud1: check_endpoints",
 ]
@@ -80,11 +79,15 @@ class Rings:
 
 def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str, list[str]], **options: Any) -> Cloud:
     """Return a cloud in which each step succeeds, and each service answers."""
-    cloud = Cloud(scripted, monkeypatch, roles, **options)
+    cloud = Cloud(scripted, monkeypatch, roles, virtual_ips=True, **options)
+    if "db" not in roles:
+        stand_in(monkeypatch, steps.member_status, lambda task: Node(task).result(Mock(synced=True)))
+    for cluster in ("RABBITMQ", "OVN"):
+        monkeypatch.setattr(steps, cluster, Mock(form=lambda name=cluster: Chain(name)))
     for name in TASKS.split():
         stand_in(monkeypatch, getattr(steps, name), note_task(name))
     for name in READS.split():
-        stand_in(monkeypatch, getattr(steps, name), lambda task: Node(task).result())
+        stand_in(monkeypatch, getattr(steps, name), lambda task, **_: Node(task).result())
     for name in CHECKS.split():
         stand_in(monkeypatch, getattr(steps, name), lambda *_, **__: [])
     monkeypatch.setattr(steps, "deploy_firewall", lambda: Chain("firewall"))
@@ -100,14 +103,11 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str
 
 @pytest.fixture
 def whole(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Cloud:
-    openstack = {"https": True, "network_driver": "ovn", "telemetry": True}
+    openstack = {"telemetry": True}
     return new_cloud(scripted, monkeypatch, WHOLE, openstack=openstack, cinder={"volume_group": "volumes"})
 
 
 def test_each_service_follows_those_that_it_needs(whole: Cloud) -> None:
-    """The public endpoint moves to HTTPS when the cloud is complete. An endpoint that the operator chose stays."""
-    whole.add_endpoint(service_id="keystone", interface="public", url="http://own:5000/v3", region_id="RegionTwo")
-    whole.add_endpoint(service_id="keystone", interface="internal", url=KEYSTONE)
     report = whole.site.run(deploy())
     assert (report.ok, whole.site.changes) == (True, STEPS)
     assert [stage for stage in report.stages if stage.name.endswith(("node packages", "access"))][1:] == [report.stages[-1]]
@@ -129,8 +129,8 @@ def test_a_small_cloud_gets_only_its_services(scripted: Script, monkeypatch: pyt
     cloud = new_cloud(scripted, monkeypatch, {})
     report = cloud.site.run(deploy(horizon=False))
     assert report.ok
-    assert [stage.name for stage in report.stages if "storage" in stage.name or "rabbitmq" in stage.name] == []
-    assert cloud.site.changes == [*STEPS[:3], "cloud1: register_services", STEPS[-1]]
+    assert [stage.name for stage in report.stages if "storage" in stage.name or stage.name == "rabbitmq"] == []
+    assert cloud.site.changes == [*STEPS[:5], STEPS[-1]]
 
 
 def test_ports_are_closed_first_and_files_last(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -157,26 +157,19 @@ def test_a_cloud_keeps_its_network_driver(whole: Cloud) -> None:
     assert "openvswitch" in whole.site.refusal(deploy())
 
 
-def test_https_ends_after_the_endpoints_moved_away(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Users always have an endpoint that answers."""
-    cloud = new_cloud(scripted, monkeypatch, {})
-    cloud.site["ctl"].files[https.SITE] = ""
-    cloud.endpoints[0].url = "https://10.0.0.5/identity/v3"
-    assert cloud.site.run(deploy()).ok
-    move = f"cloud1: correct the public endpoint of keystone: {KEYSTONE}"
-    assert cloud.site.changes[3:] == ["cloud1: check_client", "cloud1: register_services", move, "ctl: https_site", *STEPS[-2:]]
-
-
 def test_the_endpoints_get_a_new_name_before_apache_forgets_the_old_one(whole: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
     """A client that uses the public endpoints would lose the cloud in between."""
     whole.site["ctl"].files[https.SITE] = "    ServerName old.example.net\n"
     whole.endpoints[0].url = "https://old.example.net/identity/v3"
     monkeypatch.setattr(https, "_uses_public_endpoints", lambda _: True)
     assert "add `interface: internal`" in reasons(whole.site.run(deploy()))
-    assert whole.site.changes == STEPS[:3]
+    assert whole.site.changes == STEPS[:2]
     monkeypatch.setattr(https, "_uses_public_endpoints", lambda _: False)
     assert whole.site.run(deploy()).ok
-    assert whole.site.changes[6:8] == [STEPS[-3], "ctl: https_site"]
+    assert whole.site.changes[4:6] == [
+        "cloud1: correct the public endpoint of keystone: https://cloud.test/identity/v3",
+        "ctl: https_site",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -247,9 +240,8 @@ def test_a_cloud_needs_a_controller(scripted: Script, monkeypatch: pytest.Monkey
 
 
 def test_databases_are_created_on_one_synced_member(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Another member would get data that the cluster does not have. The controller gets no server."""
-    balancer = {"virtual_address": "10.0.0.100", "listeners": {"writes": {"port": 3307, "mode": "single-writer"}}}
-    cloud = new_cloud(scripted, monkeypatch, {"db": MEMBERS, "loadbalancer": ["st1"]}, loadbalancer=balancer)
+    """Another member would get data that the cluster does not have."""
+    cloud = new_cloud(scripted, monkeypatch, {"db": MEMBERS})
     for name in MEMBERS:
         cloud.site.nr.inventory.hosts[name].data.update(GALERA[name])
     members = Members(cloud.site, monkeypatch)
@@ -283,7 +275,7 @@ def test_a_cloud_without_instances_gets_keystone_and_swift(two_nodes: Cloud) -> 
     two_nodes.site.nr.inventory.hosts["st2"].data["swift"] = {"devices": []}
     assert two_nodes.site.run(deploy(horizon=False)).ok
     swift = [step for step in STEPS if step.startswith("st1") and "volume" not in step]
-    assert two_nodes.site.changes == [*STEPS[:3], "cloud1: register_services", *swift, STEPS[-1]]
+    assert two_nodes.site.changes == [*STEPS[:5], *swift, STEPS[-1]]
 
 
 def test_new_nodes_get_their_rings_once(two_nodes: Cloud) -> None:

@@ -172,9 +172,9 @@ def test_tenants_get_no_network_that_the_rules_may_admit(site: Site, addition: C
 
 def test_without_declared_networks_the_operator_may_be_anywhere() -> None:
     """The APIs ask for a token. A port without a login is still closed."""
-    inventory = cloud_fleet({"controller": ["c1"], "compute": ["n1"]}, https=True).inventory
+    inventory = cloud_fleet({"controller": ["c1"], "compute": ["n1"]}).inventory
     ports, stranger = host_ports(inventory, inventory.hosts["c1"]), ip_address(NEIGHBOUR)
-    assert [ports.allows(stranger, ip_address(ADDRESSES["c1"]), port) for port in (5000, 5672, 3306)] == [True, False, False]
+    assert [ports.allows(stranger, ip_address(ADDRESSES["c1"]), port) for port in (5000, 5671, 11211)] == [True, False, False]
 
 
 def test_the_rules_are_loaded_once_and_with_a_rollback(site: Site) -> None:

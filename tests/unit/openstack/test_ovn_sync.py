@@ -29,7 +29,7 @@ REBUILD = Chain("rebuild", Stage("rebuild", [rebuild_networks, ovn_sync.finish_o
 
 
 def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, *, networks: int, switches: str, **openstack: str) -> Site:
-    site = Cloud(scripted, monkeypatch, {"compute": ["ctl"]}, {"network_driver": "ovn", **openstack}).site
+    site = Cloud(scripted, monkeypatch, {"compute": ["ctl"]}, openstack, virtual_ips=True).site
     monkeypatch.setattr(ovn_sync, "query_as_service", lambda *_: [("port-1",)] * networks)
     site["ctl"].answer(SWITCHES, switches)
     site["ctl"].answer(PORTS, "provnet-1\n\nport-1\n")

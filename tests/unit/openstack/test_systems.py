@@ -8,9 +8,7 @@ import pytest
 
 from nornir_stack import Chain, Node, Secret, bind, hosts
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node
-from nornir_stack.tasks.openstack.databases import local_database
 from nornir_stack.tasks.openstack.deploy import deploy
-from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
 from nornir_stack.tasks.openstack.deployment.service import deploy_service
 from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
 from nornir_stack.tasks.openstack.neutron.agents import network_node
@@ -22,7 +20,7 @@ from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.site.deploy_cloud import deploy_cloud
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in
-from tests.unit.openstack.cloud_hosts import has_firewall
+from tests.unit.openstack.cloud_hosts import add_virtual_ips, has_firewall
 
 if TYPE_CHECKING:
     from nornir.core import Nornir
@@ -42,7 +40,7 @@ def cloud(roles: dict[str, list[str]] = ROLES, **data: dict[str, Any]) -> Nornir
             "secret": Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9"),
             "admin_password": Secret(literal="systems-admin"),
         }
-    return nr
+    return add_virtual_ips(nr)
 
 
 def with_debian_12(scripted: Script, *names: str) -> Site:
@@ -75,8 +73,6 @@ def test_a_deployment_refuses_another_distribution(scripted: Script) -> None:
 @pytest.mark.parametrize(
     ("task", "host"),
     [
-        (local_database, "c1"),
-        (rabbitmq, "c1"),
         (bind(deploy_service, service="keystone"), "c1"),
         (deploy_horizon, "c1"),
         (network_node, "n1"),

@@ -36,13 +36,16 @@ OWN = {
 }
 BALANCER = {
     "virtual_address": "10.0.0.100",
+    "name": "services.test",
+    "public": {"name": "cloud.example.net", "address": "10.0.1.100"},
     "listeners": {"writes": {"port": 3307, "mode": "single-writer"}, "reads": {"port": 3306}},
 }
 
 
 def inventory(more: dict[str, list[str]] | None = None, **openstack: Any) -> Inventory:
     """Return a controller, and further hosts for all other roles."""
-    roles = {"controller": ["c1"], "network": ["n1"], "compute": ["n1", "n2"], "storage": ["n1"], **(more or {})}
+    roles = {"controller": ["c1"], "network": ["n1"], "compute": ["n1", "n2"], "storage": ["n1"]}
+    roles |= {"db": ["c1"], "loadbalancer": ["c1"], **(more or {})}
     defaults = Defaults(data={"openstack": {**OWN, **openstack}, "loadbalancer": BALANCER})
     groups = Groups({name: Group(name) for name in roles})
     hosts = Hosts()
@@ -53,30 +56,39 @@ def inventory(more: dict[str, list[str]] | None = None, **openstack: Any) -> Inv
     return Inventory(hosts, groups, defaults)
 
 
-def test_databases_on_the_controller() -> None:
-    """The databases are at the controller's own address."""
-    assert get_topology(inventory()).database == ("10.0.0.11", 3306)
-
-
 def test_databases_behind_the_load_balancer() -> None:
     """Services use the listener with a single writer. Other and unknown listeners are refused."""
-    more = {"db": ["db1", "db2", "db3"], "loadbalancer": ["lb1"]}
-    assert get_topology(inventory(more)).database == ("10.0.0.100", 3307)
-    assert get_topology(inventory(more)).database_members == ("db1", "db2", "db3")
+    assert get_topology(inventory({"db": ["db1", "db2", "db3"]})).database == ("services.test", 3307)
     with pytest.raises(UsageError, match=r"does not have the listener 'write'\. Did you mean 'writes'"):
-        get_topology(inventory(more, listener="write"))
-    with pytest.raises(UsageError, match="'reads' of lb1 is balanced"):
-        get_topology(inventory(more, listener="reads"))
-    with pytest.raises(UsageError, match="a Galera cluster but no load balancer"):
-        get_topology(inventory({"db": ["db1"]}))
+        get_topology(inventory(listener="write"))
+    with pytest.raises(UsageError, match="'reads' of c1 is balanced"):
+        get_topology(inventory(listener="reads"))
+
+
+def test_a_cloud_needs_a_controller() -> None:
+    with pytest.raises(UsageError, match="needs a host of the role"):
+        get_topology(inventory({"controller": []}))
 
 
 @pytest.mark.parametrize(
-    ("names", "reason"), [([], "needs a host of the role"), (["c1", "c2"], "without virtual IPs has exactly one")]
+    ("roles", "settings", "remedy"),
+    [
+        ({"db": [], "loadbalancer": []}, {"dns_name": "old.example.net"}, "public: {name: old.example.net, address: ADDRESS}"),
+        ({"db": []}, {}, "Give this host the role db"),
+        ({}, {"https": False}, "Remove 'openstack: https: false'"),
+        ({}, {"dns_name": "old.example.net"}, "Remove openstack.dns_name"),
+        ({}, {"console_certificate": "/a.pem", "console_key": "/a.key"}, "Remove openstack.console_certificate"),
+    ],
 )
-def test_one_controller(names: list[str], reason: str) -> None:
-    with pytest.raises(UsageError, match=reason):
-        get_topology(inventory({"controller": names}))
+def test_an_inventory_of_a_cloud_without_virtual_ips_loads_and_is_refused(roles, settings, remedy):
+    with pytest.raises(UsageError, match=r"run site\.convert_cloud") as refusal:
+        get_topology(inventory(roles, **settings))
+    assert remedy in str(refusal.value)
+
+
+def test_a_cloud_has_ovn_and_the_certificate_of_the_library_by_default():
+    topology = get_topology(inventory())
+    assert (topology.network_driver, topology.https) == ("ovn", True)
 
 
 def test_clouds_of_other_installers_need_no_settings() -> None:
@@ -104,7 +116,11 @@ def test_novas_databases_have_one_user_and_a_port() -> None:
     """Nova's cell templates would otherwise contain the port `None`."""
     topology = get_topology(inventory())
     word = topology.password("database nova").reveal()
-    assert topology.database_url("nova_api").reveal() == f"mysql+pymysql://nova:{word}@10.0.0.11:3306/nova_api"
+    assert (
+        topology.database_url("nova_api")
+        .reveal()
+        .startswith(f"mysql+pymysql://nova:{word}@services.test:3307/nova_api?ssl_ca=")
+    )
 
 
 def configuration(service: str, topology: Topology) -> dict[str, str]:
@@ -155,7 +171,7 @@ def test_a_compute_nodes_console_is_its_own() -> None:
     """QEMU listens at the compute node's own address, and the proxy connects to it."""
     made = flat(compute_configuration(get_topology(inventory()), "10.0.0.12"))
     assert made["nova.conf spice server_listen"] == made["nova.conf spice server_proxyclient_address"] == "10.0.0.12"
-    assert made["nova.conf spice html5proxy_base_url"] == "http://10.0.0.11:6082/spice_auto.html"
+    assert made["nova.conf spice html5proxy_base_url"] == "https://cloud.example.net/console/spice_auto.html"
     assert made["nova.conf vnc enabled"] == "False"
     assert made["nova-compute.conf libvirt virt_type"] == "qemu"
 
@@ -181,25 +197,15 @@ def test_agents_do_not_change_the_controllers_neutron_conf() -> None:
     assert flat(made)["openvswitch_agent.ini ovs datapath_type"] == "netdev"
 
 
-def test_the_catalog_can_have_a_name() -> None:
-    """Another controller can then take over. Services listen at their own addresses, and log in by the name."""
-    site = inventory(dns_name="cloud.example.net")
-    assert service_entries(site)[1].url == "http://cloud.example.net:9292"
-    made = flat(compute_configuration(get_topology(site), "10.0.0.12"))
-    assert made["nova.conf service_user auth_url"] == "http://cloud.example.net:5000"
-    assert made["nova.conf spice html5proxy_base_url"] == "http://cloud.example.net:6082/spice_auto.html"
-    assert made["nova.conf spice html5proxy_host"] == "10.0.0.11"
-
-
 def test_entries_of_services_in_keystone() -> None:
     """Keystone has an entry for each service, and for Swift if it has devices."""
     assert [(one.name, one.url) for one in service_entries(inventory())] == [
-        ("keystone", "http://10.0.0.11:5000/v3"),
-        ("glance", "http://10.0.0.11:9292"),
-        ("placement", "http://10.0.0.11:8778"),
-        ("nova", "http://10.0.0.11:8774/v2.1"),
-        ("neutron", "http://10.0.0.11:9696"),
-        ("swift", "http://10.0.0.12:8080/v1/AUTH_%(project_id)s"),
+        ("keystone", "https://services.test:5000/v3"),
+        ("glance", "https://services.test:9292"),
+        ("placement", "https://services.test:8778"),
+        ("nova", "https://services.test:8774/v2.1"),
+        ("neutron", "https://services.test:9696"),
+        ("swift", "https://services.test:8080/v1/AUTH_%(project_id)s"),
     ]
     assert "swift" not in [one.name for one in service_entries(inventory({"storage": []}))]
     volumes = inventory()
@@ -263,7 +269,9 @@ def test_a_volume_group_adds_cinder() -> None:
     topology = get_topology(wanted)
     assert tuple(topology.volume_nodes) == ("n1",)
     assert [one.name for one in topology.services][-1] == "cinder"
-    assert ("cinder", "http://10.0.0.11:8776/v3/%(project_id)s") in [(one.name, one.url) for one in service_entries(wanted)]
+    assert ("cinder", "https://services.test:8776/v3/%(project_id)s") in [
+        (one.name, one.url) for one in service_entries(wanted)
+    ]
     assert configuration("nova", topology)["nova.conf cinder os_region_name"] == "RegionOne"
     made = flat(volume_configuration(topology, "10.0.0.12", topology.volume_nodes["n1"]))
     assert made["cinder.conf lvm target_ip_address"] == made["cinder.conf DEFAULT my_ip"] == "10.0.0.12"

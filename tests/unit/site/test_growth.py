@@ -95,7 +95,7 @@ def test_each_controller_prefers_its_own_services(tmp_path: Path) -> None:
     inventory = open_cloud(tmp_path, changes={"    workers:": "    telemetry: true\n    workers:"}).inventory
     topology = get_topology(inventory)
     assert topology.virtual_ips
-    sections = render_config(inventory, topology.virtual_ips, "control2").split("\nlisten ")
+    sections = render_config(inventory, "control2").split("\nlisten ")
     servers = {
         name: [(line.split()[1], line.endswith(" backup")) for line in lines if line.startswith("    server ")]
         for name, *lines in map(str.splitlines, sections)

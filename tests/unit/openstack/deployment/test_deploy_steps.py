@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Any
 
 import pymysql
 import pytest
+from keystoneauth1.exceptions.connection import SSLError
 
 from nornir_stack import ConnectError, Node, bind, hosts
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.openstack import databases as databases_module
-from nornir_stack.tasks.openstack.databases import databases, local_database, read_database_authority
+from nornir_stack.tasks.openstack.databases import databases, read_database_authority
 from nornir_stack.tasks.openstack.deployment import first_start, register
-from nornir_stack.tasks.openstack.deployment.https import SITE, check_client, https_site
+from nornir_stack.tasks.openstack.deployment.https import check_client, https_site
 from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
 from nornir_stack.tasks.openstack.deployment.register import register_services
 from nornir_stack.tasks.openstack.deployment.service import deploy_service
@@ -22,8 +23,8 @@ from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
 from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from tests.unit.maintenance.models import Systemd, plain_changes, set_host_name
+from nornir_stack.tasks.openstack.topology import get_topology
+from tests.unit.maintenance.models import Systemd, set_host_name
 from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import Reply, reasons
 from tests.unit.system.models import Apt
@@ -45,7 +46,13 @@ class Controller(Cloud):
     """
 
     def __init__(self, scripted: Script, monkeypatch: pytest.MonkeyPatch, **openstack: Any) -> None:
-        super().__init__(scripted, monkeypatch, {"compute": ["n1"], "network": ["n1"]}, openstack)
+        super().__init__(
+            scripted,
+            monkeypatch,
+            {"compute": ["n1"], "network": ["n1"], "db": ["db1"]},
+            {"network_driver": "openvswitch", **openstack},
+            virtual_ips=True,
+        )
         self.host = self.site["ctl"]
         self.topology = get_topology(self.site.nr.inventory)
         self.rows: dict[str, Any] = {"alembic_version": [("head",)], "cell_mappings": [("cell0",), ("cell1",)]}
@@ -203,26 +210,23 @@ def test_ceilometer_upgrades_only_missing_types(scripted: Script, monkeypatch: p
 
 
 def test_a_complete_database_server_stays_unchanged(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Only a wrong password is replaced. The server does not restart again."""
-    site = Cloud(scripted, monkeypatch).site
+    """Only a wrong password is replaced."""
+    site = Cloud(scripted, monkeypatch, virtual_ips=True).site
     password = get_topology(site.nr.inventory).password("database keystone")
-    Systemd(site["ctl"], "mariadb.service")
     site["ctl"].answer_sql("SCHEMATA", [{"SCHEMA_NAME": "keystone"}])
     site["ctl"].answer_sql("SHOW GRANTS", [{"grants": "GRANT ALL PRIVILEGES ON `keystone`.* TO `keystone`@`%`"}])
     for stored in ("*OTHER", native_hash(password.reveal())):
-        site["ctl"].answer_sql("mysql.user", [{"hash": stored}])
-        assert site.run(local_database, on=hosts("ctl")).ok
+        site["ctl"].answer_sql("mysql.user", [{"hash": stored, "ssl_type": "ANY"}])
         assert site.run(databases, on=hosts("ctl")).ok
-    assert site.changes[1:] == ["ctl: systemctl restart -- mariadb.service", "ctl: set the password of keystone@%"]
+    assert site.changes == ["ctl: set the password of keystone@%"]
 
 
 @pytest.mark.parametrize(("ssl_type", "is_changed"), [("", True), ("ANY", False), ("X509", False)])
-def test_the_users_of_an_encrypted_cloud_need_tls(
+def test_the_users_of_the_services_need_tls(
     scripted: Script, monkeypatch: pytest.MonkeyPatch, ssl_type: str, is_changed: bool
 ) -> None:
     """A stricter rule of the operator stays."""
-    site = Cloud(scripted, monkeypatch).site
-    monkeypatch.setattr(Topology, "is_encrypted", True)
+    site = Cloud(scripted, monkeypatch, virtual_ips=True).site
     site["ctl"].answer_sql("SCHEMATA", [{"SCHEMA_NAME": "keystone"}])
     site["ctl"].answer_sql("SHOW GRANTS", [{"grants": "GRANT ALL PRIVILEGES ON `keystone`.* TO `keystone`@`%`"}])
     site["ctl"].answer_sql("mysql.user", [{"hash": "*OTHER", "ssl_type": ssl_type}])
@@ -233,7 +237,7 @@ def test_the_users_of_an_encrypted_cloud_need_tls(
 @pytest.mark.parametrize("path", [None, "/etc/mysql/damaged.pem"])
 def test_a_member_without_a_ca_is_refused(scripted: Script, monkeypatch: pytest.MonkeyPatch, path: str | None) -> None:
     """The services could not check their database."""
-    site = Cloud(scripted, monkeypatch).site
+    site = Cloud(scripted, monkeypatch, virtual_ips=True).site
     site["ctl"].files["/etc/mysql/damaged.pem"] = "damaged"
     site["ctl"].answer_sql("@@ssl_ca", [{"path": path}])
     assert "Run galera.enable_tls" in site.refusal(read_database_authority, on=hosts("ctl"))
@@ -257,30 +261,16 @@ def test_a_working_default_site_stays(controller: Controller, has_module: bool) 
     assert controller.run(deploy_horizon).changed == ()
 
 
-def test_apache_restarts_only_if_https_ends(controller: Controller) -> None:
-    """The inventory does not declare HTTPS."""
-    assert controller.run(https_site).changed == ()
-    controller.host.files[SITE] = controller.systemd.running["apache2.service"][SITE] = ""
-    assert controller.run(https_site).ok
-    assert plain_changes(controller.site) == [f"ctl: remove {SITE}", RESTART_APACHE]
-
-
-def test_apache_restarts_if_an_earlier_run_only_removed_the_site(controller: Controller) -> None:
-    controller.systemd.running["apache2.service"][SITE] = ""
-    assert controller.run(https_site).ok
-    assert plain_changes(controller.site) == [RESTART_APACHE]
-
-
 def test_apache_does_not_restart_with_a_missing_certificate(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """It would not start again."""
     controller = Controller(scripted, monkeypatch, https={"certificate": "/etc/ssl/own.pem", "key": "/etc/ssl/own.key"})
     assert "or its key does not exist" in controller.site.refusal(https_site, on=hosts("ctl"))
 
 
-def test_https_does_not_end_while_this_machine_uses_it(controller: Controller) -> None:
-    """The run would lose its own connection."""
-    controller.api.config.config = {"auth": {"auth_url": "https://10.0.0.5/identity/v3"}}
-    assert "which ends with this run" in controller.site.refusal(check_client, on=hosts("cloud1"))
+def test_a_client_of_the_public_endpoints_must_trust_their_certificate(controller: Controller) -> None:
+    controller.api.config.config = {"auth": {"auth_url": "https://cloud.test/identity/v3"}}
+    controller.api.session.get.side_effect = SSLError()
+    assert "does not trust the certificate of https://cloud.test" in controller.site.refusal(check_client, on=hosts("cloud1"))
 
 
 @pytest.mark.parametrize(("can_log_in", "changes"), [(True, []), (False, ["cloud1: set the password of the user swift"])])
@@ -288,7 +278,7 @@ def test_registered_services_keep_their_endpoints(
     scripted: Script, monkeypatch: pytest.MonkeyPatch, can_log_in: bool, changes: list[str]
 ) -> None:
     """An operator has moved them. Only a wrong password is replaced."""
-    cloud = Cloud(scripted, monkeypatch, {"storage": ["st1"]})
+    cloud = Cloud(scripted, monkeypatch, {"storage": ["st1"]}, virtual_ips=True)
     cloud.services["swift"] = "object-store"
     for interface in ("public", "internal", "admin"):
         cloud.add_endpoint(service_id="swift", interface=interface, url="https://moved")
@@ -319,7 +309,7 @@ def test_a_cloud_without_swift_refuses_backups_of_volumes(scripted: Script, monk
 
 def test_strangers_cannot_lock_out_the_services_or_the_library(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """Other users keep the lock-out."""
-    cloud = Cloud(scripted, monkeypatch, {"storage": ["st1"]})
+    cloud = Cloud(scripted, monkeypatch, {"storage": ["st1"]}, virtual_ips=True)
     names = ("swift", "admin", "alice")
     cloud.api.current_user_id = "admin"
     cloud.api.identity.users.return_value = [

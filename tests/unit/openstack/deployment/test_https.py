@@ -1,4 +1,4 @@
-"""HTTPS for users: URLs, Apache's configuration, certificates, and the way of an existing cloud to HTTPS and back."""
+"""HTTPS for users: URLs, Apache's configuration, certificates, and a new public name."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from nornir_stack import Secret
 from nornir_stack.tasks.openstack.deployment.https import (
     certificate_problem,
     endpoint_changes,
-    moved_endpoints,
     renamed_endpoints,
     render_site,
 )
@@ -35,8 +34,8 @@ HTTPS_URLS = {
 
 
 def site(**openstack: Any) -> Inventory:
-    """Return a cloud with a name and with volumes."""
-    found = inventory(dns_name="cloud.example.net", **openstack)
+    """Return a cloud with volumes."""
+    found = inventory(**openstack)
     found.hosts["n1"].data["cinder"] = {"volume_group": "cinder-volumes"}
     return found
 
@@ -58,8 +57,8 @@ def test_apache_forwards_each_path_to_its_service() -> None:
     for url in HTTPS_URLS.values():
         path = url.removeprefix("https://cloud.example.net").split("/")[1]
         assert path == "v1" or f'<Location "/{path}">' in text
-    assert 'ProxyPass "/" "http://10.0.0.12:8080/"' in text
-    assert 'ProxyPass "/websockify" "http://10.0.0.11:6082/websockify"' in text
+    assert 'ProxyPass "/" "http://127.0.0.1:8081/"' in text
+    assert 'ProxyPass "/websockify" "http://127.0.0.1:6082/websockify"' in text
     bare = render_site(inventory({"network": [], "compute": [], "storage": []}), *FILES)
     assert ("websockify" in bare, "8443" in bare, '<Location "/identity">' in bare) == (False, False, True)
 
@@ -73,20 +72,8 @@ def catalog(urls: dict[str, str]) -> Catalog:
     return Catalog(services, tuple(found))
 
 
-def test_the_setting_moves_public_endpoints() -> None:
-    """Endpoints move to HTTPS and back. A URL that an operator chose stays, and a second run finds nothing to do."""
-    plain = {one.name: one.url for one in service_entries(site())}
-    for https, old, new in ((True, plain, HTTPS_URLS), (False, HTTPS_URLS, plain)):
-        moved = moved_endpoints(site(https=https))
-        changes = endpoint_changes(catalog({**old, "glance": "https://images.example.net"}), moved)
-        words = [task.parameters for task in changes]
-        assert {one["service"]: one["url"] for one in words} == {name: url for name, url in new.items() if name != "glance"}
-        assert {one["interface"] for one in words} == {"public"}
-        assert endpoint_changes(catalog(new), moved) == []
-
-
 def test_a_new_name_moves_public_endpoints() -> None:
-    """Again, a URL that an operator chose stays."""
+    """A URL that an operator chose stays."""
     old = {name: url.replace("cloud.example.net", "old.example.net") for name, url in HTTPS_URLS.items()}
     moved = renamed_endpoints(site(https=True), "old.example.net")
     changes = endpoint_changes(catalog({**old, "glance": "https://images.example.net"}), moved)

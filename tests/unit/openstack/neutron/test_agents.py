@@ -19,7 +19,7 @@ def test_an_evacuated_compute_node_does_not_stop_a_deployment() -> None:
 
 def test_missing_and_stopped_agents_are_problems() -> None:
     """A compute node needs the Open vSwitch agent, but not the L3 agent."""
-    expected = expected_agents(inventory())
+    expected = expected_agents(inventory(network_driver="openvswitch"))
     assert ("n2", "neutron-openvswitch-agent") in expected
     assert ("n2", "neutron-l3-agent") not in expected
     agents = tuple(Agent(host, binary, (host, binary) != ("n1", "nova-compute"), {}) for host, binary in expected[1:])

@@ -197,6 +197,7 @@ def test_a_failure_on_one_compute_node_spares_the_next(scripted: Script, monkeyp
     site["c1"].answer(LISTENERS, "LISTEN 0 128 *:9696 *:*\n----\n")
     monkeypatch.setattr("nornir_stack.tasks.openstack.service_probe.http_get", lambda *_: ProbeResult("network"))
     for name in ("n2", "s1"):
+        Units(site[name])
         site[name].answer("read the device", Reply(exit_code=1, err="no such program"))
     assert "no such program" in reasons(site.run(deploy_networks()))
     assert [len(site[name].commands("read the device")) for name in ("n2", "s1")] == [1, 0]

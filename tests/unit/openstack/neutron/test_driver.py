@@ -31,4 +31,4 @@ def test_ovn_replaces_all_agents() -> None:
 def test_load_balancers_of_ovn_need_ovn() -> None:
     """The settings refuse them in a cloud with agents."""
     with pytest.raises(ValueError, match="needs a cloud with network_driver 'ovn'"):
-        OpenStackSettings(balancer_driver="ovn")
+        OpenStackSettings(balancer_driver="ovn", network_driver="openvswitch")

@@ -1,4 +1,4 @@
-"""`neutron.network_node` and `neutron.ovn_databases` keep the driver, and the connections of others."""
+"""`neutron.network_node` and OVN's databases keep the driver, and the connections of others."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.neutron import ovn
 from nornir_stack.tasks.openstack.neutron.agents import network_node
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
 from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
-from nornir_stack.tasks.openstack.neutron.ovn import ovn_databases
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import open_ovn_databases
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVS_AGENT
 from tests.unit.openstack.cloud_hosts import Units, cloud_fleet, unit_changes
 from tests.unit.scripted import Reply
@@ -167,37 +167,17 @@ def test_only_the_packaged_mapping_without_a_bridge_is_removed(
     assert [change for change in unit_changes(site) if "restart" in change] == [f"n1: restart {OVS_AGENT}"]
 
 
-def build_controller(scripted: Script, northd: str = "ovn-northd") -> tuple[Site, Database, Database]:
-    site, _ = build(scripted, "ovn")
-    Units(site["c1"], "ovn-central", "ovn-ovsdb-server-nb", "ovn-ovsdb-server-sb", northd)
-    site["c1"].answer("wait for OVN's databases")
-    return site, Database(site["c1"], "ovn-nbctl"), Database(site["c1"], "ovn-sbctl")
-
-
-@pytest.mark.parametrize("earlier", [[], ["ptcp:6642:127.0.0.1", "pssl:6642:192.0.2.10"]])
+@pytest.mark.parametrize("earlier", [[], ["pssl:16642", "pssl:6642"]])
 def test_the_databases_keep_their_other_listeners(scripted: Script, earlier: list[str]) -> None:
-    """Only the controller itself connects without TLS. The port for chassis gets their role, also if it exists."""
-    site, northbound, southbound = build_controller(scripted)
+    """The port for chassis gets their role, also if it exists."""
+    site, _ = build(scripted, "ovn")
+    northbound, southbound = Database(site["c1"], "ovn-nbctl"), Database(site["c1"], "ovn-sbctl")
     southbound.targets += earlier
     for _ in range(2):
-        assert site.run(ovn_databases, on=C1).ok
-        assert northbound.targets == ["ptcp:1", "ptcp:6641:127.0.0.1"]
-        assert southbound.targets == ["ptcp:1", "ptcp:6642:127.0.0.1", "pssl:6642:192.0.2.10"]
-        assert southbound.for_chassis == ["pssl:6642:192.0.2.10"]
-    assert unit_changes(site) == ["c1: restart ovn-central"]  # for its new CA
-
-
-def test_a_stopped_northd_is_started(scripted: Script) -> None:
-    site, _, _ = build_controller(scripted, northd="other")
-    assert site.run(ovn_databases, on=C1).ok
-    assert "c1: start ovn-northd" in unit_changes(site)
-
-
-def test_the_databases_keep_a_certificate_of_others(scripted: Script) -> None:
-    """All connections of a database use the same certificate."""
-    site, _, southbound = build_controller(scripted)
-    southbound.certificate = "/etc/other.pem"
-    assert "ovn-sbctl shows the certificate '/etc/other.pem'" in site.refusal(ovn_databases, on=C1)
+        assert site.run(open_ovn_databases, on=C1).ok
+        assert northbound.targets == ["ptcp:1", "pssl:6641"]
+        assert southbound.targets == ["ptcp:1", "pssl:16642", "pssl:6642"]
+        assert southbound.for_chassis == ["pssl:6642"]
 
 
 def test_the_metadata_agent_starts_only_with_its_configuration(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

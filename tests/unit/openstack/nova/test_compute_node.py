@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discove
 from nornir_stack.tasks.openstack.nova.migration_access import FOLDER, migration_access
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, NOVA_CONF, RESUME
 from nornir_stack.tasks.system.services import restart_service
-from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, cloud_fleet, run_script, unit_changes
+from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, VIRTUAL_IP_STATE, cloud_fleet, run_script, unit_changes
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.openstack.nova.compute_hosts import Cell, script_compute_node
 from tests.unit.scripted import Reply, reasons
@@ -37,6 +37,8 @@ esac
 def build(scripted: Script, pools: dict[str, Any] | None = None) -> Site:
     roles = {"controller": ["c1"], "compute": ["n1", "n2"], "hypervisor": ["n1"] if pools else []}
     site = scripted(cloud_fleet(roles, {"n1": {"hypervisor": {"pools": pools or {}}}}))
+    site["c1"].answer(VIRTUAL_IP_STATE, "haproxy\npresent")
+    site["c1"].answer("read the member's state")
     for name in ("n1", "n2"):
         script_compute_node(site[name], "nova-compute")
     return site

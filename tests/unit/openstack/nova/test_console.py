@@ -58,7 +58,6 @@ def test_consoles_behind_the_clouds_https() -> None:
     ("data", "said"),
     [
         ({"console_certificate": "/etc/nova/screens.pem"}, "set both, or none"),
-        ({"https": True, "console_certificate": "/a.pem", "console_key": "/a.key"}, "have the certificate of https"),
         ({"keymap": "German"}, "expected a keymap of QEMU"),
     ],
 )

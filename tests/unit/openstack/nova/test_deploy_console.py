@@ -30,7 +30,9 @@ URL = "https://192.0.2.10:6082/spice_auto.html?token=t"
 def site(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
     """Return a cloud with VNC consoles."""
     roles = {"controller": ["c1"], "compute": ["n1", "n2"]}
-    site = scripted(cloud_fleet(roles, console_certificate="/etc/nova/cert.pem", console_key="/etc/nova/key.pem"))
+    site = scripted(
+        cloud_fleet(roles, virtual_ips=False, console_certificate="/etc/nova/cert.pem", console_key="/etc/nova/key.pem")
+    )
     for name, unit in (("c1", "nova-novncproxy"), ("n1", "nova-compute"), ("n2", "nova-compute")):
         Units(site[name], unit)
         site[name].answer(STATUS, f"2: eth0 inet {ADDRESSES[name]}/24\n\035\035")

@@ -18,13 +18,13 @@ from nornir_stack.connections import login_parameters, routes
 from nornir_stack.connections.routes import find_jump_hosts
 from nornir_stack.inventory import load
 from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.openstack.cloud import CLOUD_DB
 from nornir_stack.tasks.openstack.nova.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.instance_plan import InstanceState
 from nornir_stack.tasks.openstack.nova.instances import trust_host_keys
 from nornir_stack.tasks.openstack.nova.settings import NovaSettings
 from nornir_stack.tasks.openstack.nova.undeclared import CloudInstance, InstanceDrift, find_drift
 from nornir_stack.tasks.openstack.service_probe import SERVICE_HOSTS
-from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.validation import validate
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ def test_hosts_are_declared_instances(tmp_path: Path) -> None:
     found = inventory(tmp_path, HOSTS).require().inventory
     declared = declared_instances(found)
     assert {name: each.floating_ip_network for name, each in declared.items()} == {"db1": "public", "db2": None}
-    assert get_topology(found).database_members == ()
+    assert CLOUD_DB.resolve(found) == ()
 
 
 @pytest.mark.parametrize(

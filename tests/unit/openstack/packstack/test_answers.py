@@ -19,7 +19,12 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 MASTER, ADMIN = "packs-one-master-q8Zr1mVx4Tn7", "packs-admin-own"
-OWN = {"secret": Secret(literal=MASTER), "admin_password": Secret(literal=ADMIN), "compute_driver": "qemu"}
+OWN = {
+    "secret": Secret(literal=MASTER),
+    "admin_password": Secret(literal=ADMIN),
+    "compute_driver": "qemu",
+    "network_driver": "openvswitch",
+}
 PUBLIC = {
     "physical_network": "physnet1",
     "bridge": "br-ex",
@@ -225,7 +230,7 @@ def test_each_default_is_a_valid_option() -> None:
     ("setting", "named"),
     [
         ({"https": True}, "openstack.https"),
-        ({"network_driver": "ovn"}, "openstack.network_driver: ovn"),
+        ({"network_driver": "ovn"}, "OVN. Add the line 'network_driver: openvswitch'"),
         ({"balancer_driver": "fake"}, "openstack.balancer_driver"),
         ({"compute_driver": "fake"}, "openstack.compute_driver: fake"),
         ({"dns_name": "cloud.example.org"}, "openstack.dns_name"),

@@ -24,7 +24,7 @@ class Packstack:
     """A controller and a compute node. `progress` has what the next reads print, and its last entry stays."""
 
     def __init__(self, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.site = Cloud(scripted, monkeypatch, {"compute": ["n1"]}).site
+        self.site = Cloud(scripted, monkeypatch, {"compute": ["n1"]}, {"network_driver": "openvswitch"}).site
         self.progress = [""]
         self.exit_code = 0
         self.site["ctl"].answer(_READ_FACTS, CONTROLLER)

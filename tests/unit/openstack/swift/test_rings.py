@@ -13,7 +13,6 @@ import pytest
 
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.reports.survey import Survey
-from nornir_stack.tasks.openstack.deployment.register import service_entries
 from nornir_stack.tasks.openstack.swift import rings as swift_rings
 from nornir_stack.tasks.openstack.swift.rings import (
     SERVERS,
@@ -57,13 +56,6 @@ def test_a_storage_node_without_devices() -> None:
     both = inventory(TWO)
     both.hosts["st2"].data = {"swift": {"devices": [], "replicas": 3}}
     assert get_layout(both) == SwiftLayout(((1, "10.0.0.14", "d1"),), 1, ("st1",))
-
-
-def test_the_first_proxy_is_the_endpoint() -> None:
-    """The endpoint is the proxy of the first storage node."""
-    assert [one.url for one in service_entries(inventory(TWO)) if one.name == "swift"] == [
-        "http://10.0.0.14:8080/v1/AUTH_%(project_id)s"
-    ]
 
 
 def header(devices: list[Any]) -> str:

@@ -23,7 +23,7 @@ ST1 = hosts("st1")
 
 
 def storage(scripted: Script, monkeypatch: pytest.MonkeyPatch, *names: str, **swift: object) -> Site:
-    site = Cloud(scripted, monkeypatch, {"storage": list(names)}, swift=swift).site
+    site = Cloud(scripted, monkeypatch, {"storage": list(names)}, swift=swift, virtual_ips=True).site
     host = site["st1"]
     host.files |= {f"/etc/swift/{server}-server.conf": "[DEFAULT]\n" for server in SERVERS}
     host.files |= {HASHES: OWN_HASHES, RSYNCD: "[backups]\n", PROXY_CONF: "[pipeline:main]\npipeline = cache proxy-server\n"}
