@@ -7,10 +7,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
-from nornir_stack.tasks.galera.backup import backup_chain, read_backup_hosts
-from nornir_stack.tasks.galera.backups.plan import choose_source, rolling_targets
-from nornir_stack.tasks.galera.compare_members import compare
-from nornir_stack.tasks.galera.planning.restart_order import member_survey
+from nornir_stack.tasks.galera.backups.embedded import plan_embedded_backup
 from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.secret_record import check_secret
 from nornir_stack.tasks.openstack.shape import check_shape
@@ -171,15 +168,13 @@ def _save_cloud(run: Run, states: Survey[HostState], store: Store, controller: s
     """Store all parts of a backup, and the manifest last. `controller` is one that runs."""
     manager, running = hosts(store.manager), hosts(*states)
     run.stage("leftovers", [remove_work_folder], running)
-    members = read_backup_hosts(run, "databases", folder=DATABASE_FOLDER, storage_host="")
-    comparison = compare(run, member_survey(rolling_targets(members)), quick=True)
-    plan = choose_source(members, avoid=comparison.odd_members)
-    timeline = member_survey(rolling_targets(members))[plan.member].position.uuid
-    identity = Identity(label=plan.label.partition("-")[0], origin=plan.origin, timeline=timeline)
+    databases = plan_embedded_backup(run, DATABASE_FOLDER)
+    plan, comparison = databases.plan, databases.comparison
+    identity = Identity(label=plan.label.partition("-")[0], origin=plan.origin, timeline=databases.timeline)
     # This comes first, because a full store and the lock of a killed run would stop each backup before its end.
     run.stage("expire", [bind(delete_expired, origin=identity.origin)], manager)
     try:
-        run.include(backup_chain(members, plan, folder=DATABASE_FOLDER))
+        run.include(databases.steps)
         # Disks are chosen afterwards, so that the backup has the disk of each resource in its databases.
         resources, disks = _choose_disks(run, store, controller)
         require_space(run, store, disks)

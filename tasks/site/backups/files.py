@@ -5,16 +5,15 @@ because a new machine has other disks, NICs and users.
 """
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import LaterFormatError, Node, Result, read_script, settings_of, sh
+from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.galera.backups.catalog import FOLDER as GALERA_FOLDER
-from nornir_stack.tasks.galera.backups.catalog import MANIFEST as GALERA_MANIFEST
-from nornir_stack.tasks.galera.backups.catalog import parse_manifest
-from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.openstack.cloud import CLOUD_DB, cloud_settings
+from nornir_stack.tasks.galera.backups.embedded import manifest_problem
+from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.keystone.ldap import LDAP_PACKAGES
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.openstack.services import nova
@@ -120,16 +119,8 @@ def _service_packages(inventory: Inventory, host: Host) -> tuple[str, ...]:
 
 def database_backup_problem(node: Node, snapshot: str, label: str) -> str:
     """Say why the restore of Galera would refuse the manifest of its backup in a snapshot, or return ''."""
-    inventory = node.task.nornir.inventory
-    member = inventory.hosts[CLOUD_DB.resolve(inventory)[0]]
-    path = f"{DATABASE_FOLDER}/{settings_of(member, Galera).cluster_name}/{label}/{GALERA_MANIFEST}"
-    try:
-        parse_manifest(read_stored_file(node, snapshot, path, label="read the description of the databases"), label)
-    except ValueError as error:
-        return f"{error}."
-    except LaterFormatError as error:
-        return str(error)
-    return ""
+    read = partial(read_stored_file, node, snapshot, label="read the description of the databases")
+    return manifest_problem(node, DATABASE_FOLDER, label, read)
 
 
 def fetch_databases(task: Task, *, snapshot: str) -> Result[None]:

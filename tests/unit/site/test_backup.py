@@ -56,7 +56,7 @@ BUCKET = {
 @pytest.fixture
 def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> NewCloud:
     """Return a function that creates a running cloud. Each command that saves a part adds it to the store."""
-    module = import_module("nornir_stack.tasks.site.backup")
+    module = import_module("nornir_stack.tasks.galera.backups.embedded")
     plan = SimpleNamespace(member="control1", label=f"{NEW.label}-full", origin=NEW.origin)
     members = {"control1": SimpleNamespace(position=SimpleNamespace(uuid=NEW.timeline))}
     galera = Chain("take backup", Stage("back up", [note_task("mariadb-backup")], hosts("control1")))
@@ -90,7 +90,7 @@ def saved_manifest(cloud: SavedCloud, manager: str = "host1") -> Any:
 def test_members_that_differ_are_named(new_cloud: NewCloud, monkeypatch, others, exit_code) -> None:
     """The backup is stored in any case. It fails unless its member agrees with the majority."""
     comparison = Comparison([Difference("nova.instances", ("rows",), (("control1", *others), ("control2",)))])
-    monkeypatch.setattr(import_module("nornir_stack.tasks.site.backup"), "compare", lambda *_, **__: comparison)
+    monkeypatch.setattr(import_module("nornir_stack.tasks.galera.backups.embedded"), "compare", lambda *_, **__: comparison)
     cloud = new_cloud(host="vault")
     assert cloud.site.run(site.backup()).exit_code == exit_code
     assert saved_manifest(cloud)
