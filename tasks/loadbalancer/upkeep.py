@@ -7,14 +7,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import (
-    Check,
-    Result,
-    Stage,
-    Survey,
-    bind,
-    hosts,
-)
+from nornir_stack import Check, Result, Stage, Survey, bind, hosts
 from nornir_stack.tasks.loadbalancer.deploy import FAILOVER_SECONDS
 from nornir_stack.tasks.loadbalancer.keepalived import (
     VirtualIpStatus,

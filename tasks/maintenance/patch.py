@@ -3,19 +3,7 @@
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
-from nornir_stack import (
-    Chain,
-    Cluster,
-    OpenStackClient,
-    Result,
-    Run,
-    Stage,
-    Survey,
-    chain,
-    hosts,
-    role,
-    shell_hosts,
-)
+from nornir_stack import Chain, Cluster, OpenStackClient, Result, Run, Stage, Survey, chain, hosts, role, shell_hosts
 from nornir_stack.tasks.maintenance.outage.note import Outage, read_note
 from nornir_stack.tasks.maintenance.patching.leftovers import describe_leftovers, read_leftovers
 from nornir_stack.tasks.maintenance.patching.plan import (
@@ -34,9 +22,7 @@ from nornir_stack.tasks.maintenance.patching.plan import (
 )
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
 from nornir_stack.tasks.maintenance.patching.steps import patch_host, patch_member
-from nornir_stack.tasks.maintenance.patching.upgrade_host import (
-    refresh_package_lists,
-)
+from nornir_stack.tasks.maintenance.patching.upgrade_host import refresh_package_lists
 from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.text import did_you_mean, shorten_list
 lazy from nornir_stack.tasks.maintenance.outage.compute_nodes import reboot_compute_nodes

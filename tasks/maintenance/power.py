@@ -9,12 +9,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Run, Selector, Survey, bind, chain, hosts, role, sh, shell_hosts
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.recover import recover
-from nornir_stack.tasks.galera.steps.shutdown import (
-    SHUTDOWN_HOSTS,
-    SKIPPED,
-    require_database_can_stop,
-    stop_database,
-)
+from nornir_stack.tasks.galera.steps.shutdown import SHUTDOWN_HOSTS, SKIPPED, require_database_can_stop, stop_database
 from nornir_stack.tasks.maintenance.service_state import (
     GROUPS,
     STATE_FILE,

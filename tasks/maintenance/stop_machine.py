@@ -1,9 +1,9 @@
 """`maintenance.stop_machine`: switch off one of three machines, while the cloud goes on."""
 
-from nornir_stack import Chain, OpenStackClient, Run, Survey, UsageError, chain, hosts, shell_hosts
+from nornir_stack import OpenStackClient, Run, Survey, UsageError, chain, hosts, shell_hosts
 from nornir_stack.tasks.maintenance.outage.in_turn import describe_interruption, leave_service, plan_turn
 from nornir_stack.tasks.maintenance.outage.note import Outage, read_note
-from nornir_stack.tasks.maintenance.outage.steps import describe_unfinished, leave_note, stop_vms
+from nornir_stack.tasks.maintenance.outage.steps import leave_note, run_outage, stop_vms
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
 from nornir_stack.tasks.maintenance.power import power_off
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
@@ -36,7 +36,7 @@ def stop_machine(run: Run, *, machine: str, interrupt: bool = False) -> None:
         run.refuse([f"{effect} To agree, add interrupt=yes."])
     run.explain([effect or f"The other machines take the work of {machine}."])
     steps = _switch_off(outage=outage, migrates=not obstacles)
-    run.include(Chain(machine, steps, uninterruptible=True, unfinished=describe_unfinished(outage)))
+    run_outage(run, outage, steps)
     run.conclude(f"{machine} is switching off. When it has booted again, run maintenance.resume.")
 
 

@@ -3,9 +3,7 @@
 from collections.abc import Sequence
 
 from nornir_stack import Cluster, Run, hosts
-from nornir_stack.tasks.maintenance.patching.plan import (
-    rank,
-)
+from nornir_stack.tasks.maintenance.patching.plan import rank
 from nornir_stack.tasks.maintenance.patching.state import patch_state
 from nornir_stack.tasks.maintenance.patching.steps import patch_host, patch_member
 from nornir_stack.tasks.openstack.topology import COMPUTE

@@ -15,9 +15,10 @@ from nornir_stack.tasks.maintenance.outage.plan import (
 )
 from nornir_stack.tasks.maintenance.outage.steps import (
     BY_HAND,
-    describe_unfinished,
     is_agreed,
     leave_note,
+    read_vms,
+    run_outage,
     stop_vms_and_reboot,
     with_state_before,
 )
@@ -29,7 +30,6 @@ from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.topology import COMPUTE
 from nornir_stack.tasks.openstack.upkeep.instances import empty_nodes, plan_nodes
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
-from nornir_stack.tasks.vm.hypervisor.guests import active_vms
 
 
 def reboot_in_turn(
@@ -66,7 +66,7 @@ def reboot_in_turn(
         run.explain([f"{required} The other machines take its work meanwhile."])
     is_this_machine = before[machine].is_this_machine
     steps = _reboot(outage=outage, migrates=not obstacles, is_this_machine=is_this_machine)
-    run.include(Chain(machine, steps, uninterruptible=True, unfinished=describe_unfinished(outage)))
+    run_outage(run, outage, steps)
     return [*outage.hosts, *outage.instance_hosts]
 
 
@@ -87,9 +87,7 @@ def plan_turn(run: Run, machine: str, before: Survey[PatchState], clusters: Sequ
         RefusedError: The machine must not stop now. The message has the way forward.
     """
     inventory = run.inventory
-    answers = run.read(active_vms, hosts(machine), name="VMs", allow_missing=True)
-    answers.require_all()
-    vms = answers[machine]
+    vms = read_vms(run, machine)
     names = (hosts(*hosts_on(machine, vms, inventory)) & COMPUTE).resolve(inventory)
     nodes = plan_nodes(run, names, may_migrate=True)
     outage = replace(plan_outage(machine, vms, nodes, inventory), in_turn=True, disabled_nodes=nodes.enabled)

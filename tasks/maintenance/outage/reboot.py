@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from nornir_stack import Chain, Cluster, RefusedError, Run, Survey, chain, hosts
+from nornir_stack import Cluster, RefusedError, Run, Survey, chain, hosts
 from nornir_stack.tasks.ceph.parts.health import service_problems as ceph_problems
 from nornir_stack.tasks.ceph.parts.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH
@@ -13,9 +13,10 @@ from nornir_stack.tasks.maintenance.outage.note import Outage
 from nornir_stack.tasks.maintenance.outage.plan import command_blockers, hosts_on, plan_outage, quorum_blockers, vm_blockers
 from nornir_stack.tasks.maintenance.outage.steps import (
     BY_HAND,
-    describe_unfinished,
     is_agreed,
     leave_note,
+    read_vms,
+    run_outage,
     stop_vms_and_reboot,
     with_state_before,
 )
@@ -25,7 +26,6 @@ from nornir_stack.tasks.maintenance.resume import left_out_blockers
 from nornir_stack.tasks.openstack.topology import COMPUTE
 from nornir_stack.tasks.openstack.upkeep.instances import NodePlan, empty_nodes, plan_nodes
 from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines
-from nornir_stack.tasks.vm.hypervisor.guests import active_vms
 
 
 def reboot_machines(
@@ -88,7 +88,7 @@ def _reboot_with_outage(
     booting: set[str] = set()
     for outage in chosen:
         steps = _reboot(outage=outage, is_this_machine=before[outage.machine].is_this_machine)
-        run.include(Chain(outage.machine, steps, uninterruptible=True, unfinished=describe_unfinished(outage)))
+        run_outage(run, outage, steps)
         booting.update(outage.hosts, outage.instance_hosts)
     return booting
 
@@ -100,9 +100,7 @@ def _plan(run: Run, machine: str, before: Survey[PatchState], clusters: Sequence
         RefusedError: The machine must not reboot now. The message has the way forward.
     """
     by_hand = BY_HAND.format(machine)
-    answers = run.read(active_vms, hosts(machine), name="VMs", allow_missing=True)
-    answers.require_all()
-    vms = answers[machine]
+    vms = read_vms(run, machine)
     stopping = hosts(*hosts_on(machine, vms, run.inventory))
     has_ceph = (stopping & CEPH).resolve(run.inventory)
     names = (COMPUTE if has_ceph else stopping & COMPUTE).resolve(run.inventory)  # without Ceph, all instances lose their disks

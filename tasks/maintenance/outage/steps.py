@@ -3,14 +3,14 @@
 from collections.abc import Collection
 from dataclasses import replace
 
-from nornir_stack import Run, Survey, bind, hosts
+from nornir_stack import Chain, Run, Survey, bind, hosts
 from nornir_stack.tasks.ceph.parts.noout import has_noout, set_noout
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.maintenance.outage.note import UNIT, Outage, resume_at_boot, write_note
 from nornir_stack.tasks.maintenance.patching.state import PatchState
 from nornir_stack.tasks.maintenance.patching.upgrade_host import reboot_after_exit, reboot_host
 from nornir_stack.tasks.maintenance.resume import end_outage
-from nornir_stack.tasks.vm.hypervisor.guests import shut_down_vms
+from nornir_stack.tasks.vm.hypervisor.guests import active_vms, shut_down_vms
 
 BY_HAND = "Run maintenance.shutdown, reboot {}, and run maintenance.startup."
 
@@ -37,9 +37,17 @@ def with_state_before(run: Run, outage: Outage, before: Survey[PatchState]) -> O
     return replace(outage, failed_units=failed_units)
 
 
-def describe_unfinished(outage: Outage) -> str:
-    """Return the sentence for the report of an interrupted run."""
-    return f"Parts of {outage.machine} may be stopped. Run maintenance.resume."
+def read_vms(run: Run, machine: str) -> dict[str, str]:
+    """Return the VMs that are on, each with its kind. Raise RefusedError if the machine does not tell."""
+    answers = run.read(active_vms, hosts(machine), name="VMs", allow_missing=True)
+    answers.require_all()
+    return answers[machine]
+
+
+def run_outage(run: Run, outage: Outage, steps: Chain) -> None:
+    """Run steps that stop a machine. The first Ctrl-C does not interrupt them."""
+    unfinished = f"Parts of {outage.machine} may be stopped. Run maintenance.resume."
+    run.include(Chain(outage.machine, steps, uninterruptible=True, unfinished=unfinished))
 
 
 def leave_note(run: Run, outage: Outage, *, is_this_machine: bool) -> None:

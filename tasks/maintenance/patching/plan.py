@@ -5,9 +5,7 @@ from dataclasses import replace
 
 from nornir.core.inventory import Inventory
 
-from nornir_stack import (
-    Survey,
-)
+from nornir_stack import Survey
 from nornir_stack.tasks.maintenance.health.checks.packages import describe_unreachable
 from nornir_stack.tasks.maintenance.patching.state import ROLE_ORDER, PatchState
 from nornir_stack.tasks.maintenance.roles import upkeep_in

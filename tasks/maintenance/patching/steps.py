@@ -3,15 +3,7 @@
 from collections.abc import Sequence
 from functools import partial
 
-from nornir_stack import (
-    Chain,
-    Check,
-    Cluster,
-    Run,
-    Stage,
-    Survey,
-    hosts,
-)
+from nornir_stack import Chain, Check, Cluster, Run, Stage, Survey, hosts
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
 from nornir_stack.tasks.maintenance.patching.upgrade_host import reboot_host, upgrade_packages
 from nornir_stack.tasks.maintenance.roles import get_upkeep

@@ -1,10 +1,6 @@
 """Delete rows that OpenStack's services only marked as deleted."""
 
-from collections.abc import (
-    Iterable,
-    Mapping,
-    Sequence,
-)
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -7,15 +7,7 @@ from functools import partial
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import (
-    Check,
-    Node,
-    Result,
-    Selector,
-    Survey,
-    UsageError,
-    hosts,
-)
+from nornir_stack import Check, Node, Result, Selector, Survey, UsageError, hosts
 from nornir_stack.tasks.ceph.parts.health import is_full, osd_problems
 from nornir_stack.tasks.ceph.parts.state import read_state
 from nornir_stack.tasks.ceph.settings import count_copies
