@@ -5,14 +5,8 @@ import hashlib
 import secrets
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from nacl.bindings import crypto_scalarmult_ed25519_base
 
-# The curve of Ed25519 (RFC 8032, 5.1): its prime, its constant d, and its base point.
-_PRIME = 2**255 - 19
-_D = -121665 * pow(121666, -1, _PRIME) % _PRIME
-_BASE = (
-    15112221349535400772501151409588531511454012693041857206046113283949847762202,
-    46316835694926478169428394003475163141307993866256225615783033603165251855960,
-)
 _PARSEC_ROUNDS = 3  # 1024 << 3 iterations, the most that MariaDB 11.8 accepts (plugin/auth_parsec/server_parsec.cc)
 _PARSEC_SALT = 18
 # caching_sha2_password stores `$A$`, the rounds in thousands as three hexadecimal digits, `$`, the salt and the digest.
@@ -81,14 +75,10 @@ def native_hash(password: str) -> str:
 def ed25519_hash(password: str) -> str:
     """Return the public key that the plugin ed25519 stores.
 
-    MariaDB uses the hash of the password as the private scalar. No standard library computes a public key from this, because a
-    standard private key has 32 bytes.
+    MariaDB uses the hash of the password as the private scalar. `cryptography` takes only a private key of 32 bytes.
     """
-    digest = bytearray(hashlib.sha512(password.encode()).digest()[:32])
-    digest[0] &= 248
-    digest[31] = digest[31] & 63 | 64
-    x, y = _multiply(_BASE, int.from_bytes(digest, "little"))
-    return _encode((y | (x & 1) << 255).to_bytes(32, "little"))
+    scalar = hashlib.sha512(password.encode()).digest()[:32]
+    return _encode(crypto_scalarmult_ed25519_base(scalar))
 
 
 def parsec_hash(password: str, stored: str = "") -> str:
@@ -136,22 +126,3 @@ def _sha256_crypt(password: bytes, salt: bytes, rounds: int) -> str:
 
 def _encode(value: bytes) -> str:
     return base64.b64encode(value).decode().rstrip("=")
-
-
-def _multiply(point: tuple[int, int], factor: int) -> tuple[int, int]:
-    result = (0, 1)
-    while factor:
-        if factor & 1:
-            result = _add(result, point)
-        point, factor = _add(point, point), factor >> 1
-    return result
-
-
-def _add(one: tuple[int, int], other: tuple[int, int]) -> tuple[int, int]:
-    """Add two points of the curve (RFC 8032, 5.1.4)."""
-    (x1, y1), (x2, y2) = one, other
-    product = _D * x1 * x2 * y1 * y2
-    return (
-        (x1 * y2 + x2 * y1) * pow(1 + product, -1, _PRIME) % _PRIME,
-        (y1 * y2 + x1 * x2) * pow(1 - product, -1, _PRIME) % _PRIME,
-    )
