@@ -20,8 +20,6 @@ data:
     # Random files from `nornir-stack lab up`. The passwords of all services are derived from `secret`.
     secret: !secret file:~/.local/state/nornir-stack/lab/cloud/secrets/master
     admin_password: !secret file:~/.local/state/nornir-stack/lab/cloud/secrets/admin
-    https: true
-    network_driver: ovn
     workers: 1 # processes of each API
     compute_driver: fake # Nova only records instances. On real hosts: kvm
 

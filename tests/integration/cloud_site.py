@@ -16,7 +16,6 @@ ROLES = {"controller": ["c1"], "network": ["net1"], "storage": ["s1", "s2"], "co
 NODES = ("net1", "s1", "s2", "n1", "n2")
 MASTER, ALICE = "the-one-secret-of-the-trial", "alice-her-word"
 SETTINGS = {
-    "https": True,
     "secret": Secret(literal=MASTER),
     "admin_password": Secret(literal=ADMIN),
     "workers": 1,

@@ -29,7 +29,6 @@ from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import flavor, im
 from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node
 from nornir_stack.tasks.openstack.services import cinder, neutron, nova
 from nornir_stack.tasks.storage.lvm import volume_groups
-from nornir_stack.tasks.system.hostnames import hosts_file
 from tests.integration import boot_sector, security_updates, usermode
 from tests.integration.cloud_lab import asked, enter, well
 from tests.integration.cloud_site import SETTINGS, own_cloud
@@ -216,8 +215,7 @@ def put_up(nr: Nornir) -> None:
     Assert that the iSCSI initiator has a name, and that the package owns the file of tgt.
     """
     well(Chain("group", Stage("group", [volume_groups], role("storage"))).run(nr))
-    names = Stage("names", [hosts_file], hosts("c1", "v1"))
-    well(Chain("foundation", names, galera.deploy(), loadbalancer.deploy()).run(nr))
+    well(Chain("foundation", galera.deploy(), loadbalancer.deploy()).run(nr))
     well(deploy(horizon=False, timeout=WITHIN).run(nr))
     assert on_v1(nr, 'cat "$1"', NAME_FILE)[0].startswith("InitiatorName=iqn.1993-08.org.debian:01:")
     assert on_v1(nr, 'dpkg-query -S "$1"', TGT_CONFIG) == [f"cinder-volume: {TGT_CONFIG}"]

@@ -179,7 +179,10 @@ def test_a_second_external_network_on_kilo(boot: Callable[..., Lab]) -> None:
     lab = boot("old1", image="network")
     enter(lab, "old1", KILO)
     before = enter(lab, "old1", KILO_STATE)
-    cloud = {"neutron": {"provider_networks": {"public": PUBLIC, "second": SECOND}}}
+    cloud = {
+        "openstack": {"network_driver": "openvswitch"},
+        "neutron": {"provider_networks": {"public": PUBLIC, "second": SECOND}},
+    }
     chain = Chain("trial", Stage("bridges", [bridges], NETWORK))
     with nornir(lab, {"network": ["old1"], "cloud": ["old1"]}, {"defaults": cloud}) as nr:
         well(chain.run(nr))

@@ -79,7 +79,7 @@ def site(lab: Lab, folder: Path, nic: str = "ex1", **own: Any) -> Nornir:
     }
     secrets = {"secret": Secret(literal=MASTER), "admin_password": Secret(literal=ADMIN)}
     data = {
-        "openstack": secrets,
+        "openstack": {**secrets, "network_driver": "openvswitch"},
         "neutron": {"provider_networks": {"public": external}},
         "packstack": {"program": PROGRAM},
         **own,
