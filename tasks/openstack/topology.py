@@ -352,8 +352,8 @@ def _ceph_storage(inventory: Inventory) -> CephStorage | None:
 
 def controller_settings(inventory: Inventory) -> OpenStackSettings:
     """Return the settings that apply to the whole cloud. Unlike `get_topology`, this works for a cloud that others installed."""
-    controllers = CONTROLLER.resolve(inventory)
-    return settings_of(inventory.hosts[controllers[0]], OpenStackSettings) if controllers else OpenStackSettings()
+    names = CONTROLLER.resolve(inventory) or (NETWORK | COMPUTE).resolve(inventory)  # a repair may declare only nodes
+    return settings_of(inventory.hosts[names[0]], OpenStackSettings) if names else OpenStackSettings()
 
 
 def is_own_cloud(inventory: Inventory) -> bool:

@@ -22,7 +22,7 @@ from nornir_stack.tasks.openstack.services.neutron import agent_configuration
 from nornir_stack.tasks.openstack.services.nova import compute_configuration
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
-from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.openstack.topology import controller_settings, get_topology
 from nornir_stack.tasks.vm.guest.specs import reserved_memory
 
 if TYPE_CHECKING:
@@ -63,6 +63,11 @@ def test_databases_behind_the_load_balancer() -> None:
         get_topology(inventory(listener="write"))
     with pytest.raises(UsageError, match="'reads' of c1 is balanced"):
         get_topology(inventory(listener="reads"))
+
+
+def test_nodes_without_a_controller_declare_their_driver() -> None:
+    """Otherwise nobody could follow the advice to declare Open vSwitch."""
+    assert controller_settings(inventory({"controller": []}, network_driver="openvswitch")).network_driver == "openvswitch"
 
 
 def test_a_cloud_needs_a_controller() -> None:
