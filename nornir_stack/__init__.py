@@ -3,13 +3,17 @@
 `__init__.pyi` lists the public names. Each is imported on first use, so that programs start fast.
 """
 
+import atexit
 import logging
 from pathlib import Path
 
 import lazy_loader
 lazy from nornir.core import Nornir
 
+from nornir_stack.quick_exit import skip_last_collections
+
 __getattr__, _, __all__ = lazy_loader.attach_stub(__name__, __file__)
+atexit.register(skip_last_collections)  # first, so that it runs after the handlers of the other modules
 
 
 def __dir__() -> list[str]:

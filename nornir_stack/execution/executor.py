@@ -13,7 +13,6 @@ from nornir_stack.errors import LockedError, NornirStackError, UsageError
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_parts import ChainData, Stage, batches
 from nornir_stack.execution.chain_run import ChoosesSteps, run_chain
-from nornir_stack.execution.consent import Consent
 from nornir_stack.execution.history import new_run
 from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.host_tasks import format_error
@@ -26,6 +25,7 @@ from nornir_stack.results.events import Emitter, Listener
 from nornir_stack.results.report_data import unreached_hosts
 from nornir_stack.selection.selectors import Selector, parse_selection
 from nornir_stack.selection.unfiltered import filter_of, unfiltered
+lazy from nornir_stack.execution.consent import Consent
 
 
 def execute(

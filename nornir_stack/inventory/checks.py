@@ -140,7 +140,7 @@ def _unused_settings(problems: ProblemList, roles: Roles) -> None:
         names = [EVERYONE, *(group.name for group in (*groups, *parents))]
         if key in OWN_KEYS or any(cls.key == key for name in names for cls in roles.get(name, ())):
             return []
-        return [role for role, classes in roles.items() for cls in classes if cls.key == key]
+        return list(roles.find_readers(key))
 
     for host in problems.inventory.hosts.values():
         for key in host.data:

@@ -10,7 +10,7 @@ from pydantic import AfterValidator
 
 from nornir_stack import validation as schema
 from nornir_stack.inventory.problems import ProblemList
-from nornir_stack.inventory.roles import EVERYONE, Roles, settings_keys
+from nornir_stack.inventory.roles import EVERYONE, EVERYONES_KEYS, Roles
 from nornir_stack.inventory.yaml_source import Source
 from nornir_stack.secret import Secret
 from nornir_stack.selection.peers import ALWAYS_PEERS
@@ -148,8 +148,8 @@ OWN_KEYS = schema.list_keys(DefaultsData, ()) | schema.list_keys(HostData, ()) |
 
 
 def data_keys(roles: Roles) -> set[str]:
-    """List all keys under `data:` that the library reads. This imports the settings of all roles."""
-    return OWN_KEYS | settings_keys(roles)
+    """List all keys under `data:` that the library reads."""
+    return OWN_KEYS | roles.list_settings_keys()
 
 
 def schedule_settings(inventory: Inventory) -> ScheduleData:
@@ -163,14 +163,14 @@ def check_data(problems: ProblemList, roles: Roles) -> None:
     inventory, sources = problems.inventory, problems.sources
     # `routes` is not a misspelled `router` in an inventory without that role.
     sections = {cls.key: cls for role in (EVERYONE, *inventory.groups) for cls in roles.get(role, ())}
-    used = set(sections)
+    used = sections.keys() | EVERYONES_KEYS
 
     @cache  # many hosts have the same keys
     def hint_for(key: str) -> str:
         if key in used or key in OWN_KEYS:
             return ""
         hint = near_miss(key, sorted(used | OWN_KEYS))
-        return hint if hint and key not in settings_keys(roles) else ""
+        return hint if hint and key not in roles.list_settings_keys() else ""
 
     for name, host in inventory.hosts.items():
         _check(problems, sources.hosts, (name, "data"), host.data, (HostData, hint_for, sections))

@@ -1,6 +1,6 @@
 """Read the entries of hosts.yaml, groups.yaml and defaults.yaml, and build Nornir's inventory."""
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Annotated, Any
@@ -22,8 +22,8 @@ from nornir_stack.settings import Port, Text, join_path
 from nornir_stack.text import did_you_mean, near_miss
 from nornir_stack.values import parse_host, parse_port
 
-# Lists the keys under `data:` that the library reads. The first call is slow, and few inventories need the answer.
-DataKeys = Callable[[], Collection[str]]
+# The keys under `data:` that the library reads.
+DataKeys = Collection[str]
 FILE_NAMES = ("hosts.yaml", "groups.yaml", "defaults.yaml")
 
 
@@ -102,7 +102,7 @@ def read_sources(files: Sequence[Path], own_keys: DataKeys) -> Sources:
     """Read the files of hosts, groups and defaults. Keys in `data` that are not among `own_keys` belong to the user."""
 
     def is_foreign(path: schema.DataPath) -> bool:
-        return path[:1] == ("data",) and len(path) > 1 and path[1] not in own_keys()
+        return path[:1] == ("data",) and len(path) > 1 and path[1] not in own_keys
 
     def is_foreign_in_entry(path: schema.DataPath) -> bool:
         return is_foreign(path[1:])
@@ -156,7 +156,7 @@ def _ignored_keys(parts: Mapping[str, Any], cls: type, data_keys: DataKeys) -> l
     unknown = parts.keys() - {one.name for one in fields(cls)}
     if not unknown:
         return []
-    meaningful = [*(one.name for one in fields(Entry)), *data_keys()]
+    meaningful = [*(one.name for one in fields(Entry)), *data_keys]
     return [key for key in parts if key in unknown and not near_miss(key, meaningful)]
 
 
@@ -176,7 +176,7 @@ def _name(path: schema.DataPath) -> str:
 
 def _hint(problem: schema.ValidationProblem, data_keys: DataKeys, entry: str) -> str:
     where = ".".join(str(step) for step in problem.path)
-    if problem.text.startswith("unknown") and len(problem.path) == 1 and where in data_keys():
+    if problem.text.startswith("unknown") and len(problem.path) == 1 and where in data_keys:
         if entry == "data":
             return "this is read as the name of a host or group. Indent the block below one, or move it to defaults.yaml"
         return f"'{where}' belongs under 'data:'"

@@ -4,7 +4,6 @@ import gc
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import cache
 from pathlib import Path
 
 from nornir.core import Nornir
@@ -35,7 +34,7 @@ from nornir_stack.inventory.networks import Network, read_networks
 from nornir_stack.inventory.nornir_config import ConfigError, ConfigFile
 from nornir_stack.inventory.plain_secrets import check_plain_secrets
 from nornir_stack.inventory.problems import ProblemList
-from nornir_stack.inventory.roles import ExtraSettings, InstalledRoles, Roles, add_hostnames
+from nornir_stack.inventory.roles import ExtraSettings, Roles, add_hostnames
 from nornir_stack.inventory.routes import add_routes
 from nornir_stack.inventory.unused_roles import check_unused_roles
 from nornir_stack.inventory.yaml_source import Problem
@@ -68,9 +67,9 @@ def _paused_garbage_collector() -> Iterator[None]:
 
 def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:
     place = Path(path).expanduser()
-    known = InstalledRoles(roles)
+    known = Roles(roles)
     errors: list[Problem] = []
-    keys = cache(lambda: data_keys(known))
+    keys = data_keys(known)
     empty = Inventory(Hosts(), Groups(), Defaults())
     try:
         config_file = ConfigFile(place) if place.is_file() else None
@@ -81,7 +80,7 @@ def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:
         problems, networks = ProblemList(sources, empty), dict[str, Network]()
         if not any(source.unreadable for source in files):  # otherwise the checks would only report consequences
             problems = ProblemList(sources, _build(sources, keys, config_file))
-            networks = _check(problems, known)
+            networks = _check(problems, known.without_unused(problems.inventory))
     except ConfigError as error:
         return LoadedInventory(str(path), empty, (*_import_problems(place, known), *error.found), (), {}, known)
     errors += [problem for source in files for problem in source.problems]
@@ -99,7 +98,7 @@ def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:
     )
 
 
-def _import_problems(place: Path, roles: InstalledRoles) -> list[Problem]:
+def _import_problems(place: Path, roles: Roles) -> list[Problem]:
     return [Problem(str(place), 0, text) for text in roles.broken]
 
 

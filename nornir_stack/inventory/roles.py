@@ -5,6 +5,7 @@ a second class of the role `db.backup = mypackage.settings:Backup`. The role `ev
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from copy import copy
 from functools import cache
 from importlib.metadata import EntryPoint
 from ipaddress import IPv4Address, IPv6Address
@@ -19,11 +20,35 @@ from nornir_stack.values import as_address
 
 EVERYONE = "everyone"
 ExtraSettings = Mapping[str, type[Settings] | Sequence[type[Settings]]]
-Roles = Mapping[str, tuple[type[Settings], ...]]
 _OWN_MODULES = "nornir_stack.tasks."
+# The keys of this library's settings classes, so that a key of the user needs no import. A test compares them with the classes.
+_KEYS_OF_EVERYONE = {
+    "everyone": "system",
+    "everyone.config": "config",
+    "everyone.maintenance": "maintenance",
+    "everyone.networking": "networking",
+}
+EVERYONES_KEYS = frozenset(_KEYS_OF_EVERYONE.values())
+_KEYS_OF_ROLES = {
+    *("ceilometer", "ceph", "cinder", "galera", "horizon", "hypervisor", "instance", "keystone", "loadbalancer", "monitoring"),
+    *(
+        "neutron",
+        "nova",
+        "octavia",
+        "openstack",
+        "packstack",
+        "router",
+        "site_backup",
+        "storage",
+        "swift",
+        "uplinks",
+        "vm",
+        "web",
+    ),
+}
 
 
-class InstalledRoles(Roles):
+class Roles(Mapping[str, tuple[type[Settings], ...]]):
     """The settings classes of each role. Those of this library are imported on first use, since most inventories have few roles.
 
     Those of other packages are imported immediately. So a broken package is an error of every inventory.
@@ -60,6 +85,32 @@ class InstalledRoles(Roles):
     def __len__(self) -> int:
         return len(self._entries)
 
+    def list_settings_keys(self) -> set[str]:
+        """List the keys under `data:` that any role reads."""
+        imported = {cls.key for classes in self._imported.values() for cls in classes}
+        return imported | _KEYS_OF_ROLES | EVERYONES_KEYS
+
+    def find_readers(self, key: str) -> dict[str, type[Settings]]:
+        """Map the roles that read a key to their settings. If there are any, this imports the settings of all roles."""
+        if key not in self.list_settings_keys():
+            return {}
+        return {role: cls for role, classes in self.items() for cls in classes if cls.key == key}
+
+    def without_unused(self, inventory: Inventory) -> Roles:
+        """Return a copy without this library's settings for all hosts, as far as an inventory does not have their keys.
+
+        These have only their defaults then, so there is nothing to check.
+        """
+        keys = set(inventory.defaults.data)
+        for entry in (*inventory.hosts.values(), *inventory.groups.values()):
+            keys.update(entry.data)
+        unused = {name for name, key in _KEYS_OF_EVERYONE.items() if key not in keys}
+        needed = [entry for entry in self._entries.get(EVERYONE, ()) if entry.name not in unused]
+        roles = copy(self)
+        roles._entries = {**self._entries, EVERYONE: needed}  # noqa: SLF001  of this class
+        roles._imported = dict(self._imported)  # noqa: SLF001
+        return roles
+
     def _import(self, role: str) -> None:
         classes = []
         for entry in self._entries[role]:
@@ -78,13 +129,10 @@ def _with_key(cls: type[Settings]) -> type[Settings]:
 
 def known_roles() -> tuple[Roles, list[str]]:
     """Import the settings classes of all roles. Also list the errors of entry points that cannot be imported."""
-    roles = InstalledRoles()
-    return dict(roles), roles.broken
-
-
-def settings_keys(roles: Roles) -> set[str]:
-    """List the keys under `data:` that any role reads. This imports the settings of all roles."""
-    return {cls.key for classes in roles.values() for cls in classes}
+    roles = Roles()
+    for role in roles:
+        _ = roles[role]
+    return roles, roles.broken
 
 
 def classes_of(host: Host, roles: Roles) -> list[tuple[str, type[Settings]]]:
@@ -136,8 +184,9 @@ def addresses_of(host: Host) -> set[IPv4Address | IPv6Address]:
 def declared_names(inventory: Inventory) -> dict[str, str]:
     """Map the DNS names that settings give to addresses, such as the name of a virtual IP, to these addresses."""
     names: dict[str, str] = {}
+    roles = _installed_roles().without_unused(inventory)
     for host in inventory.hosts.values():
-        for _, cls in classes_of(host, _installed_roles()):
+        for _, cls in classes_of(host, roles):
             if hasattr(cls, "names"):
                 names |= cls.names(settings_of(host, cls))
     return names
@@ -146,7 +195,7 @@ def declared_names(inventory: Inventory) -> dict[str, str]:
 @cache
 def _installed_roles() -> Roles:
     """List the settings classes only once, since each host needs them."""
-    return InstalledRoles()
+    return Roles()
 
 
 def _claims(host: Host, *, everyone: bool) -> list[AddressClaim]:

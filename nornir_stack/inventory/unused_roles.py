@@ -62,7 +62,7 @@ def _find_readers(key: str, roles: Roles, given: set[str]) -> dict[str, type[Set
     """Map the roles that read a key to their settings. The result is empty if one of the given roles reads it."""
     if key in OWN_KEYS or any(cls.key == key for role in (EVERYONE, *given) for cls in roles.get(role, ())):
         return {}
-    return {role: cls for role, classes in roles.items() for cls in classes if cls.key == key}
+    return roles.find_readers(key)
 
 
 def _check_values(problems: ProblemList, source: Source, path: schema.DataPath, value: object, cls: type[Settings]) -> None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 from nornir.core.exceptions import NornirExecutionError
 from nornir.core.task import AggregatedResult, MultiResult
 from nornir.core.task import Result as NornirResult
-from pydantic import TypeAdapter
+lazy from pydantic import TypeAdapter
 lazy from rich.console import Console
 lazy from rich.text import Text
 

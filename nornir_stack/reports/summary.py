@@ -5,12 +5,12 @@ import re
 lazy from rich.text import Text
 
 from nornir_stack.reports.formatting import count_statuses, format_hosts
-from nornir_stack.reports.grouped_changes import group_changes
 from nornir_stack.reports.headline import Failure, answer_of, find_failures, incomplete_hosts, list_tasks, next_step
-from nornir_stack.reports.values import answer_table, cell_style, final_values
 from nornir_stack.results.report_data import ReportData, StageReport, unreached_hosts
 from nornir_stack.results.status import Status
 from nornir_stack.text import advised_chain, format_duration, shorten_list
+lazy from nornir_stack.reports.grouped_changes import group_changes
+lazy from nornir_stack.reports.values import answer_table, cell_style, final_values
 
 _MOST_CAUSES = 4
 _ADDRESS = re.compile(r"^\S+:\d+: ")  # with which the error of a connection begins

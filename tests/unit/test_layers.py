@@ -25,7 +25,7 @@ ORDER = """
     connections.libvirt  connections.mongodb  connections.mysql  connections.netmiko  connections.openstack
     connections.port_probe  connections.tempest  connections.client
     node  arguments  results  rollback  connections  changes  remote_files  settings  validation  selection  commands
-    entry_points  paths  caching  signatures  stored_formats  text  values  secret  errors  redaction
+    entry_points  paths  caching  signatures  stored_formats  text  values  secret  errors  redaction  quick_exit
 """.split()  # noqa: SIM905  the lines show the layers
 # Modules of the engine that tasks may import, in addition to the names of the package itself.
 PUBLIC = {

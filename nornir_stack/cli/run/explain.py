@@ -18,7 +18,7 @@ from nornir_stack.cli.registry import Entry, find, summary
 from nornir_stack.cli.run.help_text import help_text
 from nornir_stack.cli.run.named_chain import build_chain, check_limit
 from nornir_stack.errors import UsageError
-from nornir_stack.execution.chain_parts import Check, Plan, Stage
+from nornir_stack.execution.chain_parts import ChainData, Check, Plan, Stage
 from nornir_stack.selection.selectors import Selector, parse_selection
 
 
@@ -67,12 +67,12 @@ def explain(entry: Entry, words: list[str], chain: Chain, inventory: Inventory, 
     yield from _parts(chain, inventory, limit, "  ")
 
 
-def _parts(chain: Chain, inventory: Inventory, limit: Selector | None, indent: str) -> Iterator[str]:
+def _parts(chain: ChainData, inventory: Inventory, limit: Selector | None, indent: str) -> Iterator[str]:
     if isinstance(chain, FunctionChain):
         yield f"{indent}read {_hosts(chain.hosts, inventory)}, then decide on the next steps"
     for number, part in enumerate(chain.parts, 1):
         start, inner = f"{indent}{number}. ", f"{indent}   "
-        if isinstance(part, Chain):
+        if isinstance(part, ChainData):
             yield f"{start}{part.name}"
             yield from _parts(part, inventory, limit, inner)
         elif isinstance(part, Plan):
