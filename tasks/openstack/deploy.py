@@ -51,7 +51,7 @@ from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
 from nornir_stack.tasks.openstack.swift.rings import SwiftLayout, create_rings, get_layout, grow_rings
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system, system_blockers
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, require_systems
 from nornir_stack.tasks.openstack.topology import (
     CLOUD_CEPH,
     COMPUTE,
@@ -102,7 +102,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
         horizon: Install the dashboard too.
         timeout: Seconds until services answer and agents report, after their start.
     """
-    run.refuse(system_blockers(run.read(read_system, OPENSTACK_HOSTS, name="systems", allow_missing=True)))
+    require_systems(run, OPENSTACK_HOSTS)
 
     # Wrong settings raise here, before the first change.
     inventory = run.inventory

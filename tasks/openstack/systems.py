@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from nornir.core.inventory import Host
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Selector, settings_of
+from nornir_stack import Node, RefusedError, Result, Run, Selector, settings_of
 from nornir_stack.tasks.openstack.settings import CinderSettings, SwiftSettings
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.system.facts import read_facts
@@ -33,6 +33,11 @@ def read_system(task: Task) -> Result[tuple[str, str]]:
     node = Node(task)
     facts = read_facts(node)
     return node.result((facts.os, facts.version))
+
+
+def require_systems(run: Run, selection: Selector) -> None:
+    """Refuse if a host that answers does not have Debian 13."""
+    run.refuse(system_blockers(run.read(read_system, selection, name="systems", allow_missing=True)))
 
 
 def require_debian_13(node: Node) -> None:

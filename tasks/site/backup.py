@@ -1,6 +1,6 @@
 """`site.backup`: save all that is needed to rebuild the cloud."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from nornir.core.inventory import Inventory
@@ -8,12 +8,11 @@ from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.embedded import plan_embedded_backup
+from nornir_stack.tasks.openstack.backups.checks import check_saved_cloud, check_silent_hosts, have_copies, silent_host_advice
+from nornir_stack.tasks.openstack.backups.resources import Resource, cloud_contents, compute_ids, deleted_instances
+from nornir_stack.tasks.openstack.backups.saved_files import service_files
 from nornir_stack.tasks.openstack.cloud import cloud_settings
-from nornir_stack.tasks.openstack.secret_record import check_secret
-from nornir_stack.tasks.openstack.shape import check_shape
-from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
-from nornir_stack.tasks.openstack.upkeep.redundancy import is_one_spare_machine
+from nornir_stack.tasks.openstack.topology import CONTROLLER, get_topology
 from nornir_stack.tasks.site.backups.catalog import (
     MANIFEST,
     SEAL,
@@ -24,18 +23,10 @@ from nornir_stack.tasks.site.backups.catalog import (
     describe_backup,
 )
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_disks, remove_snapshots, save_disks, snapshot_disks
-from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files, service_paths
+from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
 from nornir_stack.tasks.site.backups.integrity import unreadable_problems
-from nornir_stack.tasks.site.backups.resources import (
-    Resource,
-    cloud_contents,
-    compute_ids,
-    deleted_instances,
-    project_warnings,
-    select_resources,
-    unknown_disks,
-)
+from nornir_stack.tasks.site.backups.resources import project_warnings, select_resources, unknown_disks
 from nornir_stack.tasks.site.backups.space import require_space
 from nornir_stack.tasks.site.backups.store import (
     SAVED_HOSTS,
@@ -69,18 +60,17 @@ def backup(run: Run) -> None:
     looks as after a power cut. Expired backups are deleted first. One of three machines may be down, unless it has the store.
     """
     inventory = run.inventory
-    get_store(inventory)  # raises for a cloud of another shape
+    get_topology(inventory)  # both raise for a cloud of another shape
+    get_store(inventory)
     require_whole_cloud(run, SAVED_HOSTS)
     states = run.read(host_state, SAVED_HOSTS, name="hosts", allow_missing=True)
     store = get_store(inventory, down=states.missing)
     run.refuse(silent_host_blockers(states, inventory, store))
     controllers = [host for host in CONTROLLER.resolve(inventory) if host in states]
-    run.read(check_shape, hosts(*controllers), name="shape").require_all()
-    run.read(check_secret, hosts(*controllers), name="secret").require_all()
+    check_saved_cloud(run, hosts(*controllers))
     run.refuse(unready_blockers(states, controllers[0]))
     if states.missing:
-        _require_grown_rings(run, states.missing)
-        run.warn(silent_host_warnings(states.missing, inventory))
+        check_silent_hosts(run, states.missing)
 
     contents = open_store(run, hosts(*states))
     if contents is None:
@@ -107,42 +97,11 @@ def backup(run: Run) -> None:
 def silent_host_blockers(states: Survey[HostState], inventory: Inventory, store: Store) -> list[str]:
     """Name the hosts without an answer, unless the others have all their data."""
     blockers = states.missing_problems()
-    if not states.failed and _have_copies(inventory, states.missing):
+    if not states.failed and have_copies(inventory, states.missing):
         if store.host not in states.missing:
             return []
         return [*blockers, f"{store.host} has the store. Start it, or set another 'host' or a 'bucket' under 'site_backup'."]
-    only_compute = (COMPUTE - CONTROLLER - NETWORK - STORAGE - CLOUD_CEPH).resolve(inventory)
-    for host in states.missing:
-        if host in only_compute:
-            blockers.append(f"While {host} is down, take it out of the inventory. The disks of its instances are still saved.")
-    return blockers
-
-
-def _have_copies(inventory: Inventory, down: Collection[str]) -> bool:
-    """Tell whether these hosts are one machine of a redundant cloud, and the others have a copy of each of its objects."""
-    layout = get_layout(inventory)
-    if any(host in layout.nodes for host in down) and not layout.survives_a_host:
-        return False
-    return is_one_spare_machine(inventory, down)
-
-
-def _require_grown_rings(run: Run, down: Collection[str]) -> None:
-    """Refuse if the growth has not reached Swift. The objects may then be only on the machine that is down."""
-    layout = get_layout(run.inventory)
-    states = run.read(ring_status, hosts(*layout.nodes) - hosts(*down), name="rings")
-    states.require_all()
-    if early := [host for host, state in states.items() if not layout.is_in(state)]:
-        remedy = f"Start {join_words(list(down))}, and run site.deploy_cloud."
-        run.refuse([f"{join_words(early)}: Swift's rings do not have all devices, so objects may be missing. {remedy}"])
-
-
-def silent_host_warnings(down: Collection[str], inventory: Inventory) -> list[str]:
-    """Say what a backup without these hosts does not have."""
-    warnings = [f"The backup has the databases, disks and objects, but not the /etc of {join_words(list(down))}."]
-    topology = get_topology(inventory)
-    if topology.telemetry and topology.controller in down:
-        warnings.append(f"The backup does not have the measurements of telemetry, because only {topology.controller} has them.")
-    return warnings
+    return [*blockers, *silent_host_advice(inventory, states.missing)]
 
 
 def unready_blockers(states: Mapping[str, HostState], controller: str) -> list[str]:
@@ -220,7 +179,7 @@ def build_manifest(
     """Describe the hosts as a restore expects them. `save_manifest` adds the parts."""
     mounts = {}
     for host, state in states.items():
-        folders = tuple(f"{path}/" for path in service_paths(inventory, inventory.hosts[host]))
+        folders = tuple(f"{path}/" for path in service_files(inventory, inventory.hosts[host]).paths)
         mounts[host] = [mount for mount in state.mounts if f"{mount}/".startswith(folders)]
     return Manifest(
         database_backup=database_backup,

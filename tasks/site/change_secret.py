@@ -15,27 +15,14 @@ from nornir_stack import (
     Run,
     Secret,
     UsageError,
-    bind,
     chain,
-    hosts,
     login_parameters,
 )
-from nornir_stack.tasks.openstack.cloud import CLOUD, skipped_cloud_blockers
-from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
-from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
-from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
-from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys, share_newest_keys
-from nornir_stack.tasks.openstack.secret_record import record_secret, require_same_secret
-from nornir_stack.tasks.openstack.shape import refuse_other_shape
-from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies
-from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
-from nornir_stack.tasks.openstack.swift.proxy import UNITS as PROXY_UNITS
-from nornir_stack.tasks.openstack.swift.proxy_config import get_filter
-from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, read_system, system_blockers
-from nornir_stack.tasks.openstack.topology import CONTROLLER, Topology, cloud_secret, get_topology
+from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
+from nornir_stack.tasks.openstack.topology import cloud_secret, get_topology
+from nornir_stack.tasks.openstack.upkeep.new_secret import apply_new_secret, check_secret_change
 from nornir_stack.tasks.system.master_secret import next_secret
-from nornir_stack.tasks.system.services import restart_unit
 
 _FOLLOWERS = frozenset({"openstack.secret", "ceph.secret"})  # they know that the secret has two parts
 
@@ -53,17 +40,9 @@ def change_secret(run: Run) -> None:
     """
     topology = get_topology(run.inventory)
     file = secret_file(topology.secret)
-    run.refuse([*skipped_cloud_blockers(run.inventory), *shared_file_blockers(run.inventory, file)])
-    run.refuse(system_blockers(run.read(read_system, OPENSTACK_HOSTS, name="systems", allow_missing=True)))
-    refuse_other_shape(run)
+    run.refuse(shared_file_blockers(run.inventory, file))
     is_continued = _is_continued(topology.secret)
-    if is_continued:
-        run.read(check_both_secrets, CONTROLLER, name="controller").require_all()
-    else:
-        run.read(inspect_controller, CONTROLLER, name="controller").require_all()
-    surveyed = run.read(optional_parts, OPENSTACK_HOSTS, name="parts")
-    surveyed.require_all()
-    parts = {part for found in surveyed.values() for part in found}
+    parts = check_secret_change(run, Secret(f"file:{_old_file(file)}") if is_continued else None)
 
     run.explain(
         ["All services get new passwords and certificates, and restart. The APIs pause meanwhile. Instances keep running."]
@@ -71,29 +50,12 @@ def change_secret(run: Run) -> None:
     run.stage("new secret", [write_new_secret], CLOUD)
     if run.dry_run:  # all later changes follow from a secret that does not exist yet
         return
-    run.stage("record", [record_secret], CONTROLLER)
-    run.include(deploy_openstack(horizon="dashboard" in parts))
-    if "S3" in parts:
-        run.include(deploy_s3())
-    _end_tokens(run, topology)
-    if "S3" in parts:  # its filter keeps its own token until that expires, whatever Keystone answers
-        configure_proxies(run, bind(restart_unit, unit=PROXY_UNITS[0]))
+    apply_new_secret(run, parts)
     run.stage("old secret", [remove_old_secret], CLOUD)
     if is_continued:
         run.warn(["This run completed an earlier change. If that secret has leaked since, run site.change_secret once more."])
     users = " Users must import the new CA." if topology.https is True else ""
     run.conclude(f"The cloud has a new secret. Replace your copies of {file}, and take a new backup.{users}")
-
-
-def _end_tokens(run: Run, topology: Topology) -> None:
-    """Replace the keys of all tokens, and then empty the caches that still know them."""
-    empty_cache = bind(restart_unit, unit="memcached")
-    if not topology.is_redundant:
-        run.stage("tokens", [replace_keys, empty_cache], CONTROLLER)
-        return
-    run.stage("tokens", [replace_keys], hosts(topology.controller))
-    share_newest_keys(run, "share tokens")
-    run.stage("caches", [empty_cache], CONTROLLER)
 
 
 def secret_file(secret: Secret) -> Path:
@@ -143,22 +105,6 @@ def _is_continued(secret: Secret) -> bool:
     """Tell whether an interrupted run has already written the new secret."""
     old = _old_file(secret_file(secret))
     return old.exists() and Secret(f"file:{old}").reveal() != secret.reveal()
-
-
-def check_both_secrets(task: Task) -> Result[None]:
-    """Check that the cloud has the secret of the inventory, or the one before an interrupted change."""
-    node, secret = Node(task), cloud_secret(task.nornir.inventory)
-    require_same_secret(node, secret, Secret(f"file:{_old_file(secret_file(secret))}"))
-    return node.result()
-
-
-def optional_parts(task: Task) -> Result[tuple[str, ...]]:
-    """List which of `dashboard` and `S3` this host has. A new secret must not add them."""
-    node = Node(task)
-    parts = ["dashboard"] if node.file_state(OWN_SETTINGS) else []
-    if get_filter(node.read_file(PROXY_CONF) or "", "s3token").get("password"):
-        parts.append("S3")
-    return node.result(tuple(parts))
 
 
 def write_new_secret(task: Task) -> Result[None]:

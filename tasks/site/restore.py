@@ -7,12 +7,11 @@ from nornir.core.task import Task
 from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Result, Run, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
 from nornir_stack.tasks.galera.restore import restore_cluster
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
-from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_pools, ceph_users
-from nornir_stack.tasks.openstack.deployment.ovn_sync import forget_old_databases
-from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
+from nornir_stack.tasks.openstack.backups.resources import Resource, cloud_contents
+from nornir_stack.tasks.openstack.backups.restore import create_pools, remaining_steps, reset_clients
+from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.nova.identity import restore_identity
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, get_topology
+from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, get_topology
 from nornir_stack.tasks.openstack.upkeep.instances import reboot_failed_instances
 from nornir_stack.tasks.site.backups.catalog import DATABASES, DISK, FILES, Backup, Manifest, choose_backup, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
@@ -32,7 +31,7 @@ from nornir_stack.tasks.site.backups.integrity import (
     loss_problems,
     refuse_with_alternative,
 )
-from nornir_stack.tasks.site.backups.resources import Resource, cloud_contents, lost_resources
+from nornir_stack.tasks.site.backups.resources import lost_resources
 from nornir_stack.tasks.site.backups.restore_plan import (
     alive_blockers,
     begun_label,
@@ -47,7 +46,6 @@ from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, 
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.deploy_cloud import check_site, deploy_services, deploy_storage
 from nornir_stack.tasks.site.list_backups import read_contents
-from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.vm.hypervisor.cloud_machines import deploy_machines
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS
 
@@ -138,19 +136,14 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     empty = [host for host, state in states.items() if not state.has_survived and state.restore_phase in {"", BEGUN}]
     # Before the first disk, so that a later run cannot add the disks of another backup.
     run.stage("mark as begun", [bind(mark_restore, label=backup.label, phase=BEGUN)], hosts(*empty))
-    run.stage("pools", [ceph_pools, ceph_users], hosts(CLOUD_CEPH.resolve(inventory)[0]))
+    create_pools(run)
     run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(get_store(inventory).manager))
     for host, uuid in manifest.compute_ids.items():
         if host in empty and FILES + host not in backup.parts:  # it was down during the backup
             run.stage(f"identity of {host}", [bind(restore_identity, uuid=uuid)], hosts(host))
     has_files = bind(mark_restore, label=backup.label, phase=HAS_FILES)
     run.stage("files", [bind(restore_files, parts=backup.parts), has_files], hosts(*empty))
-    # A surviving nova-compute has tokens of the lost Keystone. And only at its start does it start the instances that should run.
-    if survivors := [host for host in COMPUTE.resolve(inventory) if states[host].has_survived]:
-        # The guard takes a stopped unit that is enabled for a failed node, and would refuse the next one. The deployment enables it.
-        stop = bind(service, unit="nova-compute.service", state="stopped", enabled=False)
-        run.stage("stop nova-compute", [stop], hosts(*survivors))
-    run.stage("OVN's clients", [forget_old_databases], NETWORK | COMPUTE)
+    reset_clients(run, [host for host in COMPUTE.resolve(inventory) if states[host].has_survived])
 
     member = CLOUD_DB.resolve(inventory)[0]
     run.stage("fetch databases", [bind(fetch_databases, snapshot=backup.parts[DATABASES])], hosts(member))
@@ -180,8 +173,7 @@ def _check_resources(run: Run, manifest: Manifest) -> None:
     states = run.read(wait, COMPUTE, name="instances", allow_missing=True)
     run.warn(stopped_warnings(expected, states))
     run.warn(running_warnings(contents.resources, states))
-    if cloud_settings(inventory, KeystoneSettings).ldap_domains:
-        run.warn(["The dashboard does not ask for a domain yet. Run keystone.deploy_ldap."])
+    run.warn(remaining_steps(inventory))
     run.explain([f"A host that was empty has its old /etc in {OLD_SYSTEM}, for anything that you had added by hand."])
 
 

@@ -3,9 +3,32 @@ dangerous:
   tasks/site/backup.py:
     danger: Deletes old backups, and decides whether a backup counts as complete.
     tests: [tests/unit/site/test_backup.py]
-  tasks/site/deployment/lost_controller.py:
-    danger: Keeps a deployment from starting an empty cloud on the disks of a lost one.
-    tests: [tests/unit/site/test_lost_controller.py]
+  tasks/openstack/installation/preflight.py:
+    danger: Keeps a deployment from starting an empty cloud on the disks of a lost one, or from stopping halfway.
+    tests:
+      - tests/unit/site/test_lost_controller.py
+      - tests/unit/site/test_growth.py
+      - tests/unit/test_deploy_cloud_guards.py
+      - tests/unit/openstack/test_systems.py
+      - tests/unit/openstack/test_refused_clouds.py
+  tasks/openstack/installation/steps.py:
+    danger: Plans the deployment of the services, their networks and their instances.
+    tests: [tests/unit/test_deploy_cloud_guards.py, tests/unit/test_deploy_cloud.py]
+    survivors:
+      "prepare_cloud: no filter: image.source":
+        The task itself downloads nothing for an image without a source.
+  tasks/openstack/backups/checks.py:
+    danger: Decides whether a backup without some hosts has all data.
+    tests: [tests/unit/site/test_backup.py, tests/unit/openstack/test_refused_clouds.py]
+  tasks/openstack/backups/restore.py:
+    danger: Stops nova-compute.
+    tests: [tests/unit/site/test_restore.py]
+  tasks/openstack/upkeep/replacement.py:
+    danger: Starts the instances of a lost machine on its successor.
+    tests: [tests/unit/site/test_replace_machine.py]
+  tasks/openstack/upkeep/new_secret.py:
+    danger: Restarts all services with new passwords, and ends all tokens.
+    tests: [tests/unit/openstack/test_secret.py, tests/unit/openstack/test_refused_clouds.py]
   tasks/site/replace_machine.py:
     danger: Gives up what a lost machine had, and starts its instances on another one.
     tests: [tests/unit/site/test_replace_machine.py]
@@ -255,9 +278,6 @@ dangerous:
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py
       - tests/unit/openstack/test_systems.py
-    survivors:
-      "deploy_cloud: no filter: image.source":
-        The task itself downloads nothing for an image without a source.
   tasks/openstack/deployment/api_proxy.py:
     danger: Restarts the HAProxy of the services.
     tests: [tests/unit/openstack/test_cloud_shape.py, tests/unit/site/test_growth.py]

@@ -10,9 +10,10 @@ import pytest
 
 from nornir_stack import Chain, Node, RefusedError, Run, Secret, Stage, Status, chain, hosts
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
+from nornir_stack.tasks.openstack.installation import preflight, steps
+from nornir_stack.tasks.openstack.installation.public_address import reaches_public_address
 from nornir_stack.tasks.openstack.services.glance import GLANCE_CONF
 from nornir_stack.tasks.site.deploy_cloud import deploy_cloud
-from nornir_stack.tasks.site.machines.public_address import reaches_public_address
 from nornir_stack.tasks.vm.hypervisor import cloud_machines
 from nornir_stack.tasks.vm.hypervisor.install import libvirt
 from nornir_stack.tasks.vm.migration.location import HostDomains, list_domains
@@ -52,13 +53,13 @@ def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str,
     """Return a site whose controller is also its compute node."""
     site = Cloud(scripted, monkeypatch, {"compute": ["ctl"], **roles}, virtual_ips=True, **settings).site
     set_hardware(site["ctl"])
-    monkeypatch.setattr(parts, "select_neighbours", lambda _: hosts())
+    monkeypatch.setattr(steps, "select_neighbours", lambda _: hosts())
     for name in CHAINS.split():
-        monkeypatch.setattr(parts, name, partial(part, name))
+        monkeypatch.setattr(parts if hasattr(parts, name) else steps, name, partial(part, name))
     for name in ("deploy_vms", "deploy_uplinks"):
         monkeypatch.setattr(cloud_machines, name, partial(part, name))
     for name in ("hosts_file", "download_image"):
-        stand_in(monkeypatch, getattr(parts, name), note_task(name))
+        stand_in(monkeypatch, getattr(steps, name), note_task(name))
     return site
 
 
@@ -110,7 +111,7 @@ def test_a_cloud_is_ready_only_if_its_users_reach_it(
     scripted: Script, monkeypatch: pytest.MonkeyPatch, is_reached: bool
 ) -> None:
     site = new_site(scripted, monkeypatch, {})
-    monkeypatch.setattr(parts, "select_neighbours", lambda _: hosts("ctl"))
+    monkeypatch.setattr(steps, "select_neighbours", lambda _: hosts("ctl"))
     stand_in(monkeypatch, reaches_public_address, lambda task: Node(task).result(is_reached))
     report = site.run(deploy_cloud())
     assert (report.ok, "does not answer ctl" in reasons(report)) == (is_reached, not is_reached)
@@ -259,7 +260,7 @@ def test_a_weak_secret_prevents_the_vms(scripted: Script, monkeypatch: pytest.Mo
 
 def test_a_cloud_that_cannot_grow_stays_unchanged(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     site = new_site(scripted, monkeypatch, {})
-    monkeypatch.setattr(parts, "growth_blockers", lambda *_: ["The uplink is routed."])
+    monkeypatch.setattr(preflight, "growth_blockers", lambda *_: ["The uplink is routed."])
     assert "The uplink is routed." in site.refusal(deploy_cloud())
 
 

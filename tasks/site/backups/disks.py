@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
+from nornir_stack.tasks.openstack.backups.resources import POOLS
 from nornir_stack.tasks.site.backups.catalog import DISK, Identity
-from nornir_stack.tasks.site.backups.resources import POOLS
 from nornir_stack.tasks.site.backups.store import run_restic
 
 SNAPSHOT = "nornir-stack-backup"

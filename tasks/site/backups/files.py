@@ -7,21 +7,12 @@ because a new machine has other disks, NICs and users.
 from collections.abc import Mapping, Sequence
 from functools import partial
 
-from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.galera.backups.catalog import FOLDER as GALERA_FOLDER
 from nornir_stack.tasks.galera.backups.embedded import manifest_problem
-from nornir_stack.tasks.openstack.cloud import cloud_settings
-from nornir_stack.tasks.openstack.keystone.ldap import LDAP_PACKAGES
-from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
-from nornir_stack.tasks.openstack.services import nova
-from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.openstack.services.swift import SWIFT
-from nornir_stack.tasks.openstack.settings import HttpsCertificate
-from nornir_stack.tasks.openstack.swift.rings import get_layout
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, get_topology
+from nornir_stack.tasks.openstack.backups.saved_files import service_files
 from nornir_stack.tasks.site.backups.catalog import DATABASES, FILES, SYSTEM, Identity
 from nornir_stack.tasks.site.backups.store import read_stored_file, run_restic
 from nornir_stack.tasks.system.packages import packages
@@ -36,32 +27,16 @@ _COPY_DATABASES = read_script("copy_databases.sh")
 _UNPACK = read_script("unpack.sh")
 
 
-def service_paths(inventory: Inventory, host: Host) -> list[str]:
-    """List the files and folders that the services on a host need back."""
-    topology = get_topology(inventory)
-    paths = []
-    if CONTROLLER.matches(host):
-        paths += [f"/etc/{service.name}" for service in topology.services]
-        if isinstance(topology.https, HttpsCertificate):
-            paths += [topology.https.certificate, topology.https.key]
-    for service in (*topology.services, SWIFT):
-        for role, saved in service.saved_paths.items():
-            if host.has_parent_group(role):
-                paths += saved
-    return list(dict.fromkeys(paths))
-
-
 def save_files(task: Task, *, identity: Identity) -> Result[None]:
     """Send /etc and the files of this host's services to the store. On a storage node these include Swift's objects."""
     node, inventory = Node(task), task.nornir.inventory
     _save(node, identity.tags(SYSTEM + node.name), _SYSTEM_PATHS, description="save /etc")
-    paths = service_paths(inventory, task.host)
-    if node.name in get_layout(inventory).nodes:
+    files = service_files(inventory, task.host)
+    if files.has_objects:
         node.change(sh(_COPY_DATABASES, _COPIES), description="copy Swift's databases", timeout=3600.0, idempotent=True)
-    if paths:
-        left_out = [pattern for service in SERVICES.values() for pattern in service.unsaved_paths]
+    if files.paths:
         description = "save the files of the services"
-        _save(node, identity.tags(FILES + node.name), [*paths, _COPIES], left_out=left_out, description=description)
+        _save(node, identity.tags(FILES + node.name), [*files.paths, _COPIES], left_out=files.left_out, description=description)
     return node.result()
 
 
@@ -94,27 +69,12 @@ def restore_files(task: Task, *, parts: Mapping[str, str]) -> Result[None]:
     if system := parts.get(SYSTEM + node.name):
         run_restic(node, _UNPACK, system, OLD_SYSTEM, description=f"unpack the old /etc to {OLD_SYSTEM}")
     if files := parts.get(FILES + node.name):
-        packages(task, present=_service_packages(task.nornir.inventory, task.host), no_start=True)
+        packages(task, present=service_files(task.nornir.inventory, task.host).packages, no_start=True)
         # With the time of today, a service that runs already counts as older than its files, and is restarted.
         options = ("--touch", rf"--transform=s,^{_COPIES.lstrip('/')}/\(.\),\1,")
         run_restic(node, _UNPACK, files, "/", *options, description="restore the files of the services")
         node.run_task(remove_work_folder)
     return node.result()
-
-
-def _service_packages(inventory: Inventory, host: Host) -> tuple[str, ...]:
-    topology = get_topology(inventory)
-    names: list[str] = []
-    if CONTROLLER.matches(host):
-        for service in topology.services:
-            names += [*service.packages, *service.driver_packages(topology)]
-        if cloud_settings(inventory, KeystoneSettings).ldap_domains:
-            names += LDAP_PACKAGES
-    if COMPUTE.matches(host):
-        names += nova.COMPUTE_PACKAGES
-    if host.name in get_layout(inventory).nodes:
-        names += SWIFT.packages
-    return tuple(dict.fromkeys(names))
 
 
 def database_backup_problem(node: Node, snapshot: str, label: str) -> str:

@@ -1,104 +1,10 @@
-"""The images, volumes and instances in the databases of the cloud, and their disks in Ceph."""
+"""Choose the images, volumes and instances to save, and compare them with the disks in Ceph. No host is contacted."""
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from typing import Literal
 
-from nornir.core.task import Task
-
-from nornir_stack import Node, Result
-from nornir_stack.tasks.openstack.databases import query_as_service
-from nornir_stack.tasks.openstack.services import cinder, glance, nova
-from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.openstack.backups.resources import CloudContents, Resource
 from nornir_stack.text import did_you_mean
-
-POOLS = (glance.POOL, cinder.POOL, nova.POOL)
-_PROJECTS = "SELECT id, name FROM project WHERE is_domain = 0"
-_IMAGES = "SELECT id, name, owner FROM images WHERE deleted = 0 AND status IN ('active', 'deactivated') AND size > 0"
-_VOLUMES = """SELECT COALESCE(_name_id, id), display_name, project_id FROM volumes
-WHERE deleted = 0 AND host IS NOT NULL AND status <> 'creating'"""
-# An instance that boots from a volume has no image, and a shelved one has no host.
-# nova-compute turns 'active' into 'error' if it cannot start an instance after a restore.
-_INSTANCES = """SELECT uuid, display_name, project_id, host,
-vm_state IN ('active', 'error') AND launched_at IS NOT NULL, image_ref <> '' FROM instances
-WHERE deleted = 0 AND host IS NOT NULL"""
-_COMPUTE_IDS = "SELECT host, uuid FROM compute_nodes WHERE deleted = 0"
-_DELETED_INSTANCES = "SELECT uuid FROM instances WHERE deleted <> 0"
-
-
-@dataclass(frozen=True, kw_only=True)
-class Resource:
-    """An image, a volume or an instance.
-
-    Attributes:
-        prefix: The beginning of the names of its disks, as POOL/NAME.
-        needs_disk: False for an instance that boots from a volume.
-        host: The compute node of an instance.
-        is_active: The instance should run. One that has an error counts too, unless it has never run.
-    """
-
-    kind: Literal["image", "volume", "instance"]
-    id: str
-    name: str
-    project: str
-    prefix: str
-    needs_disk: bool = True
-    host: str = ""
-    is_active: bool = False
-
-    def disks(self, existing: Collection[str]) -> list[str]:
-        """Return those of the existing disks that belong to this resource."""
-        return [disk for disk in existing if disk.startswith(self.prefix)]
-
-    def __str__(self) -> str:
-        return f"{self.kind} {self.name or self.id} of {self.project}"
-
-
-@dataclass(frozen=True)
-class CloudContents:
-    """The names of all projects, and all resources with disks."""
-
-    projects: tuple[str, ...]
-    resources: tuple[Resource, ...]
-
-
-def cloud_contents(task: Task) -> Result[CloudContents]:
-    """Read the projects and resources from the databases. Run this on the controller. No API needs to answer."""
-    node, topology = Node(task), get_topology(task.nornir.inventory)
-    names = dict(query_as_service(node, topology, "keystone", _PROJECTS))
-    resources = []
-    for uuid, name, owner in query_as_service(node, topology, "glance", _IMAGES):
-        prefix = f"{glance.POOL}/{uuid}"
-        resources.append(Resource(kind="image", id=uuid, name=name, project=names.get(owner, owner), prefix=prefix))
-    for uuid, name, owner in query_as_service(node, topology, "cinder", _VOLUMES):
-        prefix = f"{cinder.POOL}/volume-{uuid}"
-        resources.append(Resource(kind="volume", id=uuid, name=name, project=names.get(owner, owner), prefix=prefix))
-    for uuid, name, owner, host, is_active, has_image in query_as_service(node, topology, "nova", _INSTANCES):
-        instance = Resource(
-            kind="instance",
-            id=uuid,
-            name=name,
-            project=names.get(owner, owner),
-            prefix=f"{nova.POOL}/{uuid}_disk",
-            needs_disk=bool(has_image),
-            host=host,
-            is_active=bool(is_active),
-        )
-        resources.append(instance)
-    return node.result(CloudContents(tuple(names.values()), tuple(resources)))
-
-
-def deleted_instances(task: Task) -> Result[tuple[str, ...]]:
-    """List the IDs of the instances that Nova has deleted. Run this on the controller."""
-    node = Node(task)
-    rows = query_as_service(node, get_topology(task.nornir.inventory), "nova", _DELETED_INSTANCES)
-    return node.result(tuple(uuid for (uuid,) in rows))
-
-
-def compute_ids(task: Task) -> Result[dict[str, str]]:
-    """Show the UUID under which Nova knows each compute node. Run this on the controller."""
-    node = Node(task)
-    return node.result(dict(query_as_service(node, get_topology(task.nornir.inventory), "nova", _COMPUTE_IDS)))
 
 
 def select_resources(contents: CloudContents, projects: Literal["all"] | Sequence[str]) -> list[Resource]:

@@ -27,7 +27,7 @@ from nornir_stack import (
 )
 from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
 from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, get_topology
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, cloud_secret
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, StoreContents, parse_backups, parse_manifest
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.backups.bucket import BackupBucket
@@ -75,15 +75,16 @@ class Store:
 def get_store(inventory: Inventory, down: Collection[str] = ()) -> Store:
     """Return the declared store. Its manager is the first host with Ceph that is not `down`.
 
+    This also serves the inventory of a cloud without virtual IPs, whose backups can still be listed and verified.
+
     Raises:
-        UsageError: The cloud does not have its data in Galera and Ceph.
+        UsageError: The cloud does not have its data in Ceph.
     """
     settings = cloud_settings(inventory, BackupSettings)
-    topology = get_topology(inventory)
-    if not topology.ceph:
+    if not CLOUD_CEPH.resolve(inventory):
         raise UsageError(
-            "This cloud does not have its data in Galera and Ceph, as that of `init --cloud` has. Save its configuration with"
-            " maintenance.backup, and a Galera cluster with galera.backup."
+            "This cloud does not have its data in Ceph, as that of `init --cloud` has. Save its configuration with"
+            " maintenance.backup, and its databases with galera.backup."
         )
     (name,) = CLOUD.resolve(inventory)
     machines = (CLOUD_CEPH - VMS).resolve(inventory) or CLOUD_CEPH.resolve(inventory)
@@ -98,7 +99,7 @@ def restic(node: Node, script: str, *values: str, label: str) -> Command:
     inventory = node.task.nornir.inventory
     store = get_store(inventory)
     # A lasting password, so that backups from before `site.change_secret` stay readable.
-    password = derive_lasting(get_topology(inventory).secret, "site backup").hex()
+    password = derive_lasting(cloud_secret(inventory), "site backup").hex()
     access_key, region, secret_key = "", "", ""
     if store.bucket:
         access_key, region, secret_key = store.bucket.access_key, store.bucket.region, store.bucket.secret_key.reveal()

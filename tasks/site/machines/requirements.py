@@ -1,12 +1,15 @@
 """The first check of `site.deploy_cloud`: do the machines suit the inventory? One refusal names all problems."""
 
 from collections.abc import Callable, Mapping
+from ipaddress import ip_address
 
+from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Run, Selector, Survey
+from nornir_stack import Node, Result, Run, Selector, Survey, settings_of
+from nornir_stack.inventory import networks_of
+from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK, get_topology
-from nornir_stack.tasks.site.machines.public_address import virtual_ip_blockers
 from nornir_stack.tasks.site.machines.space import read_space, space_blockers, space_warnings
 from nornir_stack.tasks.vm.hypervisor.hardware import check_hardware
 from nornir_stack.tasks.vm.hypervisor.network_check import check_networks
@@ -50,3 +53,27 @@ def hostname_blockers(hostnames: Mapping[str, str]) -> list[str]:
     if not wrong:
         return []
     return [f"{', '.join(wrong)}. Use this name in the inventory, or change it: system.hostname to=NAME --limit HOST"]
+
+
+def virtual_ip_blockers(inventory: Inventory) -> list[str]:
+    """Name a public virtual IP that the address plan lacks. A bridged uplink would drop its packets."""
+    plan = networks_of(inventory.defaults)
+    uplinks = {}
+    for machine in HYPERVISORS.resolve(inventory):
+        uplinks |= settings_of(inventory.hosts[machine], UplinkSettings).networks
+    filtered = {
+        name: plan[name]
+        for name, uplink in uplinks.items()
+        if uplink.mode == "bridged" and name in plan and plan[name].floating
+    }
+    if not filtered:
+        return []
+    topology = get_topology(inventory)
+    address = ip_address(topology.virtual_ips.public_address)
+    blockers = []
+    for name, network in filtered.items():
+        is_planned = address in network.static.values() or any(address in pool for pool in network.floating)
+        if address in network.cidr and not is_planned:
+            remedy = f"Add 'static: {{{topology.controller}: {address}}}' to the network {name} in defaults.yaml."
+            blockers.append(f"The bridged uplink would not let the public virtual IP pass. {remedy}")
+    return blockers

@@ -47,7 +47,7 @@ class Deployment:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.passwords: list[str] = []
         self.fails = False
-        module = import_module("nornir_stack.tasks.site.change_secret")
+        module = import_module("nornir_stack.tasks.openstack.upkeep.new_secret")
         monkeypatch.setattr(module, "deploy_openstack", self._deploy)
         monkeypatch.setattr(module, "deploy_s3", lambda: Chain("s3", Stage("run", [note_task("S3")], CONTROL)))
         monkeypatch.setattr(module, "configure_proxies", lambda run, task: run.stage("proxy", [task], CONTROL))
@@ -183,7 +183,7 @@ def test_several_controllers_share_the_new_keys_before_their_caches_restart(
 ) -> None:
     """A controller with the old keys would accept an old token, and put it into the cache again."""
     Deployment(monkeypatch)
-    module = import_module("nornir_stack.tasks.site.change_secret")
+    module = import_module("nornir_stack.tasks.openstack.upkeep.new_secret")
     controllers = {"control1": "10.0.0.1", "control2": "10.0.0.2"} if is_redundant else {}
     monkeypatch.setattr(module, "get_topology", lambda inventory: replace(get_topology(inventory), controllers=controllers))
     monkeypatch.setattr(module, "share_newest_keys", lambda run, name: run.stage(name, [note_task("share")], CONTROL))

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import nornir_stack
 from nornir_stack import Node
-from nornir_stack.tasks.site.backups import resources
+from nornir_stack.tasks.openstack.backups import resources
+from nornir_stack.tasks.openstack.backups.resources import CloudContents, Resource
 from nornir_stack.tasks.site.backups.catalog import Identity, Manifest
-from nornir_stack.tasks.site.backups.resources import CloudContents, Resource
 from nornir_stack.tasks.system.packages import packages
 from tests import ROOT
 from tests.unit.cli.clouds import init_cloud

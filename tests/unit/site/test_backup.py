@@ -19,10 +19,11 @@ from nornir_stack.secret import reveal
 from nornir_stack.tasks import site
 from nornir_stack.tasks.galera.comparison.compare import Comparison, Difference
 from nornir_stack.tasks.galera.list_backups import local_backups
-from nornir_stack.tasks.site.backup import silent_host_blockers, silent_host_warnings
+from nornir_stack.tasks.openstack.backups.checks import silent_host_warnings
+from nornir_stack.tasks.openstack.backups.resources import compute_ids
+from nornir_stack.tasks.site.backup import silent_host_blockers
 from nornir_stack.tasks.site.backups.catalog import parse_manifest
 from nornir_stack.tasks.site.backups.files import WORK
-from nornir_stack.tasks.site.backups.resources import compute_ids
 from nornir_stack.tasks.site.backups.store import SSH_CONFIG, get_store
 from nornir_stack.tasks.site.backups.store_access import with_login
 from nornir_stack.tasks.site.list_backups import FAILED_CHECK

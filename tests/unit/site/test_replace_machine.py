@@ -19,6 +19,7 @@ from nornir_stack.tasks.openstack.nova.nodes import add_node
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.upkeep import instances
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
+from nornir_stack.tasks.site.deploy_cloud import check_site
 from nornir_stack.tasks.site.replace_machine import replace_machine
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.vm.settings import machine_of
@@ -192,3 +193,13 @@ def test_wrong_names(scripted: Script, tmp_path: Path, machines: int, arguments:
     site = scripted(open_cloud(tmp_path, machines))
     with pytest.raises(UsageError, match=message):
         site.run(replace_machine(**arguments))
+
+
+def test_a_cloud_without_virtual_ips_must_be_converted(
+    scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    site = scripted(open_cloud(tmp_path))
+    monkeypatch.setattr(import_module(check_site.__module__), "check_machines", lambda _: [])
+    site["host1"].files["/etc/libvirt/qemu/control1.xml"] = ""
+    site["control1"].files["/etc/keystone/fernet-keys/0"] = "key"
+    assert "Run site.convert_cloud" in site.refusal(REPLACE)

@@ -12,6 +12,7 @@ import pytest
 
 from nornir_stack import Node, RefusedError, Survey, hosts
 from nornir_stack.tasks import site
+from nornir_stack.tasks.openstack.backups import restore
 from nornir_stack.tasks.openstack.nova.capacity import ComputeService, capacity_problems
 from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
@@ -63,8 +64,8 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> 
         monkeypatch.setattr(module, name, partial(step, name))
     monkeypatch.setattr(module, "check_site", lambda *_: None)
     for name in ("ceph_pools", "ceph_users", "forget_old_databases"):
-        stand_in(monkeypatch, getattr(module, name), note_task(name))
-    stand_in(monkeypatch, module.service, lambda task, **_: note_task("stop nova")(task))
+        stand_in(monkeypatch, getattr(restore, name), note_task(name))
+    stand_in(monkeypatch, restore.service, lambda task, **_: note_task("stop nova")(task))
     stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes(())))
     cloud.disks = []
     cloud.site["host1"].answer("rbd import", lambda command: cloud.disks.append(command.argv[8]))
@@ -167,7 +168,7 @@ def test_a_stopped_nova_does_not_block_the_next_node(cloud: SavedCloud, monkeypa
     def service(task: Task, *, unit: str, state: str, enabled: bool = True) -> None:
         nodes[task.host.name] = ComputeService(enabled=enabled, running=state != "stopped", has_instances=True)
 
-    monkeypatch.setattr(import_module("nornir_stack.tasks.site.restore"), "service", service)
+    monkeypatch.setattr(restore, "service", service)
     cloud.site["host1"].answer(READ_HOST, "deployed yes\nrunning s1\n")
     assert cloud.site.run(site.restore()).ok
     assert not nodes["host1"].running

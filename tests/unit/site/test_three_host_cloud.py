@@ -21,7 +21,8 @@ from nornir_stack.tasks.openstack.audit.reach import _INSTANCES, Position, Targe
 from nornir_stack.tasks.openstack.firewall.deploy import HostAddresses, desired_rules
 from nornir_stack.tasks.openstack.firewall.ports import host_ports
 from nornir_stack.tasks.openstack.upkeep.redundancy import HostParts, host_parts
-from nornir_stack.tasks.site.status import ApiAnswer, check_apis, status
+from nornir_stack.tasks.openstack.upkeep.status import ApiAnswer, check_apis
+from nornir_stack.tasks.site.status import status
 from tests.unit.cli.clouds import THREE_MACHINES, write_cloud
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import lose_answer, reasons

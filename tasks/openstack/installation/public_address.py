@@ -44,27 +44,3 @@ def public_address_problems(machines: Survey[bool]) -> list[str]:
         return []
     remedy = "Check the uplink of the machine that has it, and that its switch allows several MAC addresses at a port."
     return [f"The public virtual IP does not answer {join_words(denied)}, so users do not reach the cloud. {remedy}"]
-
-
-def virtual_ip_blockers(inventory: Inventory) -> list[str]:
-    """Name a public virtual IP that the address plan lacks. A bridged uplink would drop its packets."""
-    plan = networks_of(inventory.defaults)
-    uplinks = {}
-    for machine in HYPERVISORS.resolve(inventory):
-        uplinks |= settings_of(inventory.hosts[machine], UplinkSettings).networks
-    filtered = {
-        name: plan[name]
-        for name, uplink in uplinks.items()
-        if uplink.mode == "bridged" and name in plan and plan[name].floating
-    }
-    if not filtered:
-        return []
-    topology = get_topology(inventory)
-    address = ip_address(topology.virtual_ips.public_address)
-    blockers = []
-    for name, network in filtered.items():
-        is_planned = address in network.static.values() or any(address in pool for pool in network.floating)
-        if address in network.cidr and not is_planned:
-            remedy = f"Add 'static: {{{topology.controller}: {address}}}' to the network {name} in defaults.yaml."
-            blockers.append(f"The bridged uplink would not let the public virtual IP pass. {remedy}")
-    return blockers
