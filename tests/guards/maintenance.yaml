@@ -19,6 +19,7 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
+      - tests/unit/test_cluster.py
   tasks/galera/steps/upkeep.py:
     danger: Drains, stops and restarts a member for its upgrade.
     tests:

@@ -50,7 +50,7 @@ NO_TURN = {
     "maintenance.limit_logs.journal_limits": "journald has no clients on other hosts.",
     "maintenance.outage.note.delete_note": "The unit is only disabled, and has no clients.",
     "maintenance.power.stop_group": "The operator has agreed to the outage of these services.",
-    "maintenance.power.stop_member": "The operator switches the whole site off.",
+    "galera.steps.shutdown.stop_member": "The operator switches the whole site off.",
     "maintenance.power.power_off": "maintenance.shutdown has stopped all services before",
     "system.reboot.start_reboot": "maintenance.patch reboots one host at a time, between its own checks",
     "monitoring.exporters.install_program": "Prometheus repeats its requests.",
