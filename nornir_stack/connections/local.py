@@ -96,7 +96,7 @@ class LocalProcess:
     def __init__(self, transport: asyncio.SubprocessTransport) -> None:
         self._transport = transport
 
-    def write(self, data: bytes) -> None:
+    def write(self, data: bytes | memoryview) -> None:
         stdin = cast("asyncio.WriteTransport", self._transport.get_pipe_transport(0))
         get_loop().call_soon_threadsafe(stdin.write, data)
 

@@ -9,9 +9,10 @@ import socket
 import time
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import asyncssh
+from asyncssh.constants import MSG_IGNORE
 from nornir.core.configuration import DEFAULT_SSH_CONFIG, Config
 
 from nornir_stack.caching import shared_cache
@@ -102,6 +103,7 @@ class SshPlugin(Plugin[ShellConnection]):
             port = login.port or 22
             attempt = LoginAttempt(login.hostname, port, login.username, known_hosts, timeout, has_credentials, learned_keys)
             raise to_connection_error(error, attempt) from None
+        _skip_empty_packets(connection)
         # the socket does not know the address behind a ProxyCommand or ProxyJump
         transport = SshTransport(connection, f"{options.host}:{options.port}", connect_timeout or _CHANNEL_SECONDS)
         become_root = transport.user != "root" if sudo is None else sudo
@@ -183,6 +185,22 @@ def _fast_options(options: asyncssh.SSHClientConnectionOptions) -> dict[str, Any
         # asyncssh prefers ChaCha20, and calls OpenSSL five times for each packet. AES-GCM is one call.
         found["encryption_algs"] = "^aes128-gcm@openssh.com,aes256-gcm@openssh.com"
     return found
+
+
+def _skip_empty_packets(connection: asyncssh.SSHClientConnection) -> None:
+    """Do not send an empty packet before each real one, which takes a third of our time in an upload.
+
+    asyncssh has no option for this. The packets protect only ciphers in CBC mode (RFC 4251, 9.3.1), and PuTTY sends them only there.
+    """
+    send = getattr(connection, "_send_packet", None)
+    if send is None or "gcm" not in connection.get_extra_info("send_cipher", ""):
+        return
+
+    def send_unless_empty(kind: int, *rest: object, **named: object) -> None:
+        if kind != MSG_IGNORE:
+            send(kind, *rest, **named)
+
+    vars(connection)["_send_packet"] = send_unless_empty
 
 
 def _known_hosts_files(options: asyncssh.SSHClientConnectionOptions) -> list[str]:
@@ -311,12 +329,12 @@ class SshProcess:
     def __init__(self, channel: asyncssh.SSHClientChannel[bytes]) -> None:
         self._channel = channel
 
-    def write(self, data: bytes) -> None:
+    def write(self, data: bytes | memoryview) -> None:
         get_loop().call_soon_threadsafe(self._write, data)
 
-    def _write(self, data: bytes) -> None:
+    def _write(self, data: bytes | memoryview) -> None:
         with contextlib.suppress(OSError):  # the program has ended, and `ended` was called
-            self._channel.write(data)
+            self._channel.write(cast("bytes", data))  # it makes a copy
 
     def pause(self) -> None:
         self._channel.pause_reading()

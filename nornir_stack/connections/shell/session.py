@@ -24,7 +24,7 @@ _IDENTITY = 'while read -r _key _ _uid _ && [ "$_key" != Uid: ]; do :; done </pr
 class RemoteProcess(Protocol):
     """A program on a host. All threads may call its methods."""
 
-    def write(self, data: bytes) -> None: ...
+    def write(self, data: bytes | memoryview) -> None: ...
     def pause(self) -> None:
         """Stop reading the output, so that the program has to wait. Only the event loop's thread may call this."""
 
@@ -193,7 +193,7 @@ class Session:
         if reply.is_too_long and not was_too_long and not done:
             self._pending.woken.set()
         if reply.began and self._pending.stdin:
-            stdin, self._pending.stdin = self._pending.stdin, b""
+            stdin, self._pending.stdin = memoryview(self._pending.stdin), b""
             for at in range(0, len(stdin), _PIECE):
                 self._process.write(stdin[at : at + _PIECE])
             self._process.write(STDIN_END)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import asyncssh
 import pytest
+from asyncssh.constants import MSG_IGNORE
 from nornir.core.configuration import Config
 from nornir.core.inventory import ConnectionOptions, Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
 from nornir.core.plugins.connections import ConnectionPluginRegister
@@ -602,3 +603,21 @@ def test_ssh_config_in_another_encoding_is_named(server, tmp_path):
     config.write_bytes(b"# J\xfcrgen\n")
     with pytest.raises(UsageError, match=r"/config or a file .* Save it as UTF-8"):
         opened(server, config=[str(config)])
+
+
+@pytest.mark.parametrize(("config", "has_empty_packets"), [("", False), ("Ciphers aes128-ctr", True)])
+def test_aes_gcm_needs_no_empty_packets(server, tmp_path, monkeypatch, config, has_empty_packets):
+    """This fails if asyncssh renames its private method, and uploads become slow again."""
+    kinds, send = [], asyncssh.SSHClientConnection._send_packet
+
+    def note(connection, kind, *rest):
+        kinds.append(kind)
+        send(connection, kind, *rest)
+
+    monkeypatch.setattr(asyncssh.SSHClientConnection, "_send_packet", note)
+    (tmp_path / "config").write_text(config)
+    shell = opened(server, config=[str(tmp_path / "config")])
+    kinds.clear()
+    assert shell.run(command("cat", stdin="x" * 100_000)).text == "x" * 100_000
+    assert (MSG_IGNORE in kinds) == has_empty_packets
+    shell.close()
