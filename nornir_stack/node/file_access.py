@@ -1,7 +1,7 @@
 """Read and change files through the gate of a task. A dry run notes each change, and later reads see it."""
 
 import posixpath
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -13,6 +13,7 @@ from nornir_stack.changes.log import Change
 from nornir_stack.changes.run_state import overlay_of
 from nornir_stack.commands import Command, Output
 from nornir_stack.connections.shell.connection import ShellConnection
+from nornir_stack.connections.shell.protocol import nonce
 from nornir_stack.remote_files.comparison import FileChange
 from nornir_stack.remote_files.shell import attempts, file_commands
 from nornir_stack.remote_files.shell.batches import in_batches, run_together
@@ -25,6 +26,7 @@ LONG_SECONDS = 6 * 3600.0  # for a command that reads or loads a file of any siz
 _MAX_LINKS = 40  # path_resolution(7)
 
 type Plan = Callable[[FileState | None], FileChange | None]
+type Join = Callable[[Sequence[FileChange]], list[Command]]
 type Describe = Callable[[Output], list[str]]
 
 
@@ -109,6 +111,18 @@ class HostFiles:
                 found[path] = self._after_pending(path, file_commands.parse_state(output.out, limit), limit)
         return [found[path] for path in real_paths]
 
+    def compare(self, contents: Mapping[str, bytes], *, ignore_pending: bool) -> list[FileState | None]:
+        """Read the files that shall get these contents. One that has its content already is not transferred."""
+        limit = max([DIFF_BYTES, *map(len, contents.values())])
+        if self._gate.dry_run or len(contents) == 1:  # later steps of a dry run need the records of the files
+            return self.states(list(contents), ignore_pending=ignore_pending, limit=limit, checksum=True)
+        states = []
+        for batch in in_batches(contents, lambda _: 0):
+            wanted, mark = {path: contents[path] for path in batch}, nonce()
+            output = self.read(file_commands.compare_command(wanted, limit, mark))
+            states += file_commands.parse_comparison(output.out, wanted, limit, mark)
+        return states
+
     def behind_links(self, path: str, *, follow_last: bool = True) -> str:
         """Follow the links in a path that only this dry run has made."""
         overlay = self.overlay
@@ -158,11 +172,15 @@ class HostFiles:
         """Make a change whose commands `send` runs. For the arguments see `ChangeGate.change`."""
         self._gate.change(what, send, connect=self._connect, diff=diff, idempotent=True, path=path)
 
-    def apply(self, *changes: FileChange | None) -> bool:
-        """Make the planned changes in their order, and many in one command. Return whether there were any."""
+    def apply(self, *changes: FileChange | None, join: Join | None = None) -> bool:
+        """Make the planned changes, and many in one command. Return whether there were any.
+
+        They keep their order, unless `join` returns other commands with the same effect.
+        """
         planned = [change for change in changes if change]
         for batch in in_batches(planned, lambda change: len(reveal(change.command.stdin))):
-            send = partial(self._send_together, [change.command for change in batch], CHANGE_SECONDS)
+            commands = join(batch) if join else [change.command for change in batch]
+            send = partial(self._send_together, commands, CHANGE_SECONDS)
             for change in batch:  # each one passes the gate before anything is sent
                 self.change(change.command.line, send if change is batch[-1] else _nothing, diff=change.diff, path=change.path)
                 self.note(change.path, change.now, change.then)

@@ -1,7 +1,7 @@
 """The methods of `Node` that read, write, edit and remove files."""
 
 from collections.abc import Callable, Mapping
-from functools import wraps
+from functools import partial, wraps
 from typing import cast
 
 from nornir_stack.arguments import parses_arguments
@@ -17,6 +17,7 @@ from nornir_stack.remote_files.diffs import lost_lines
 from nornir_stack.remote_files.lines import edit_lines
 from nornir_stack.remote_files.shell import batches
 from nornir_stack.remote_files.shell.attempts import plain_directory, plain_write
+from nornir_stack.remote_files.shell.creation import join_creations
 from nornir_stack.remote_files.states import DIFF_BYTES, FileState, require_regular
 from nornir_stack.remote_files.user_texts import has_reveal, trace_reveals
 from nornir_stack.secret import Secret, reveal, trace_secrets
@@ -131,11 +132,12 @@ class FileNode(BaseNode):
             owner: As for `write_file`.
             ignore_pending: See the class.
         """
-        limit = DIFF_BYTES
+        wanted = {}
         for path, content in contents.items():
             _require_content(path, content)
-            limit = max(limit, len(reveal(content)))
-        states = self.host_files.states(list(contents), ignore_pending=ignore_pending, limit=limit, checksum=True)
+            wanted[path] = reveal(content)
+        states = self.host_files.compare(wanted, ignore_pending=ignore_pending)
+        missing = {path for path, state in zip(contents, states, strict=True) if state is None}
         changes = []
         for (path, content), state in zip(contents.items(), states, strict=True):
             now = require_regular(self.name, path, state)
@@ -143,7 +145,7 @@ class FileNode(BaseNode):
             if change := plan_write(path, now, traced, mode=mode, owner=owner):
                 changes.append(change)
         with guard_logins(self, contents):
-            self.host_files.apply(*changes)
+            self.host_files.apply(*changes, join=partial(join_creations, missing=missing, owner=owner))
         return [change.path for change in changes]
 
     def check_replaceable(self, path: str, content: str | bytes | Secret, *, header: str) -> None:

@@ -4,8 +4,6 @@ One command reads the folder, and one creates many new entries. A file that is r
 `remove_file`, so the host keeps a copy of what others wrote.
 """
 
-import posixpath
-from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -23,6 +21,7 @@ from nornir_stack.node.login_checks import guard_logins
 from nornir_stack.remote_files.comparison import FileChange, plan_attributes, plan_directory, plan_removal, plan_write
 from nornir_stack.remote_files.diffs import unified_diff
 from nornir_stack.remote_files.shell import batches, file_commands
+from nornir_stack.remote_files.shell.creation import NewEntry, create_entries
 from nornir_stack.remote_files.states import (
     DIFF_BYTES,
     FileState,
@@ -118,18 +117,18 @@ class _Writer:
                 self._files.overlay[place] = self._new_state(place, self._wanted[name])
 
     def _send_batch(self, names: Sequence[str], what: str) -> None:
-        groups: dict[tuple[str, str], list[str]] = defaultdict(list)
-        for name in names:
-            groups[posixpath.dirname(name), mode_of(self._wanted[name], self._owner)].append(name)
-        words, contents = [], []
-        for (folder, mode), members in groups.items():  # in the order of the entries, so a folder is there before its content
-            words += ["group", f"/{folder}" if folder else "", mode]
-            for name in members:
-                entry = self._wanted[name]
-                words += _entry_words(posixpath.basename(name), entry)
-                if isinstance(entry, LocalFile | Rendered):
-                    contents.append(entry.read())
-        self._files.send(file_commands.create_command(self._top, self._owner, words, b"".join(contents), what))
+        entries = [self._new_entry(name) for name in names]
+        self._files.send(create_entries(self._top, entries, owner=self._owner, label=what))
+
+    def _new_entry(self, name: str) -> NewEntry:
+        entry = self._wanted[name]
+        match entry:
+            case Folder():
+                return NewEntry("folder", name, mode_of(entry, self._owner))
+            case Link(target):
+                return NewEntry("link", name, target=target)
+            case _:
+                return NewEntry("file", name, mode_of(entry, self._owner), entry.read())
 
     def _creation_diff(self, name: str) -> str:
         path, entry = self._path(name), self._wanted[name]
@@ -198,13 +197,3 @@ class _Writer:
             command = sh(_REMOVE_FOLDER, path, label=f"remove the directory {path}")
             return FileChange(command, path, now, None, f"--- {path}\n+++ /dev/null\n-directory\n")
         return plan_removal(path, now)
-
-
-def _entry_words(name: str, entry: Entry) -> list[str]:
-    match entry:
-        case Folder():
-            return ["folder", name, "-", "-"]
-        case Link(target):
-            return ["link", name, target, "-"]
-        case _:
-            return ["file", name, str(entry.size), entry.checksum]

@@ -1,18 +1,22 @@
 # shellcheck shell=sh disable=SC2154  # store.sh sets $store, stage.sh $stage, paths.sh $path, and file_commands.py $format
-# Create entries of the tree in the folder $1, with the owner $2. $3: the folder of the records. Then follow groups:
+# Create entries of the tree in the folder $1, with the owner $2. $3: the folder of the records, $4: names the stage.
+# The first $5 bytes of stdin set the variables text0, text1, ... They are no arguments, which all users could see. Then follow groups:
 #   group FOLDER MODE ENTRY...   FOLDER is '' or begins with a slash. An ENTRY has four words:
+#   text NAME NUMBER SUM         one of these variables
 #   file NAME SIZE SUM           the next bytes of stdin
 #   folder NAME - -
 #   link NAME TARGET -
 # All entries are complete in the stage before one is moved to its place. No link in the tree is followed. Unlike write.sh, this
-# needs only one program for each file, because there is no old file whose attributes or content must survive.
+# needs at most one program for a file, because there is no old file whose attributes or content must survive.
 set -e
-resolve "$1" || { echo "the folder of $1 does not exist" >&2; exit 1; }
-top=$path owner=$2
+resolve "$1" && [ -d "$path" ] || { echo "the folder $1 does not exist" >&2; exit 1; }
+top=${path%/} owner=$2
 find_store "$3"
-shift 3
+texts=$(head -c "$5")
+eval "$texts"
 umask 077
-open_stage "$top/"
+open_stage "$top/$4"
+shift 5
 trap 'enter "$top"; close_stage' EXIT
 trap 'exit 143' TERM INT HUP
 
@@ -27,8 +31,8 @@ prepare() {
         [ -d "$store/written$folder" ] || mkdir -p -- "$store/written$folder" 2>/dev/null || :
         while [ "${1:-group}" != group ]; do
             case $1 in
-            file)
-                head -c "$3" >"./$2"
+            text | file)
+                if [ "$1" = text ]; then eval "printf %s \"\$text$3\""; else head -c "$3"; fi >"./$2"
                 { printf '%s%s  %s\n' "$format" "$4" "$folder/$2" >"$store/written$folder/$2.sha256"; } 2>/dev/null || :
                 ;;
             folder) mkdir -- "./$2" ;;
@@ -36,8 +40,8 @@ prepare() {
             esac
             shift 4
         done
+        [ -z "$owner" ] || with_entries . chown -h -- "$owner" # first, since it removes the set-user-ID bit
         [ -z "$mode" ] || with_entries . chmod -- "$mode"
-        [ -z "$owner" ] || with_entries . chown -h -- "$owner"
     done
 }
 

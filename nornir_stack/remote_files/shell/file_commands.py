@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from nornir_stack.commands import Command, Output, read_script, sh
@@ -25,10 +25,9 @@ _SET_FORMAT = f"format={shlex.quote(_RECORD_FORMAT.format_text('', as_comment=Tr
 _WRITE = _SET_FORMAT + "transferred=\n" + _read_code("paths.sh", "store.sh", "write.sh")
 _INSTALL = _SET_FORMAT + _read_code("paths.sh", "store.sh", "stage.sh", "checksum.sh", "check_transfer.sh", "write.sh")
 _CREATE = _SET_FORMAT + _read_code("paths.sh", "store.sh", "stage.sh", "create.sh")
-_ATTEMPT = (
-    f"{_SET_FORMAT}{_read_code('paths.sh', 'store.sh', 'checksum.sh')}"
-    f"read_state() {{\n{_read_code('read_state.sh')}}}\n{_read_code('attempt.sh')}"
-)
+_READ_FUNCTIONS = f"{_read_code('paths.sh', 'store.sh', 'checksum.sh')}read_state() {{\n{_read_code('read_state.sh')}}}\n"
+_ATTEMPT = _SET_FORMAT + _READ_FUNCTIONS + _read_code("attempt.sh")
+_COMPARE = _READ_FUNCTIONS + _read_code("compare.sh")
 _REMOVE = _read_code("paths.sh", "store.sh", "remove.sh")
 PATH_FUNCTIONS = _read_code("paths.sh")
 CHECKSUM_FUNCTION = _read_code("checksum.sh")
@@ -49,6 +48,26 @@ def read_command(path: str, limit: int | None = None, *, checksum: bool = False,
     require_absolute(path)
     words = ("" if limit is None else str(limit), "yes" if checksum else "", "yes" if any_link else "")
     return replace(sh(_READ_STATE, path, HOST_FOLDER, *words, label=f"read {path}"), max_output=None)
+
+
+def compare_command(contents: Mapping[str, bytes], limit: int, mark: str) -> Command:
+    """Return the command that reads those files that do not have these contents, for `parse_comparison`."""
+    words = [mark, HOST_FOLDER, str(limit)]
+    for path, content in contents.items():
+        require_absolute(path)
+        words += [path, checksum_of(content)]
+    label = f"read {next(iter(contents))}, and {len(contents) - 1} more"
+    return replace(sh(_COMPARE, *words, label=label, secret_output=True), max_output=None)
+
+
+def parse_comparison(out: bytes, contents: Mapping[str, bytes], limit: int, mark: str) -> list[FileState | None]:
+    """Parse the output of `compare_command`. The state of a file with the desired content has no record."""
+    *answers, summary = out.split(mark.encode())
+    lines = iter(summary.split(b"\n"))
+    states = []
+    for answer, content in zip(answers, contents.values(), strict=True):
+        states.append(parse_state(next(lines) + b"\n" + content) if answer == b"=" else parse_state(answer, limit))
+    return states
 
 
 def check_output(host: str, output: Output) -> Output:
@@ -112,9 +131,12 @@ def install_command(path: str, content: FileState, *, mode: str, owner: str, now
     return sh(_INSTALL, *words, label=f"write {path}{_naming(copy)}")
 
 
-def create_command(folder: str, owner: str, entries: Sequence[str], contents: bytes, label: str) -> Command:
+def create_command(
+    folder: str, entries: Sequence[str], *, owner: str, stage: str, texts: bytes, contents: Sequence[bytes], label: str
+) -> Command:
     """Return the command that creates the entries of a tree. create.sh explains the arguments."""
-    return sh(_CREATE, folder, owner, HOST_FOLDER, *entries, stdin=contents, label=label)
+    words = (folder, owner, HOST_FOLDER, stage, str(len(texts)), *entries)
+    return sh(_CREATE, *words, stdin=b"".join([texts, *contents]), label=label)
 
 
 def remove_command(path: str, now: FileState) -> Command:

@@ -1,12 +1,15 @@
 """`system.tree` and `Node.write_files`."""
 
+import itertools
 import os
 import re
+import shutil
 from pathlib import Path
 
 import pytest
 
 from nornir_stack import Node, RefusedError, Secret
+from nornir_stack.connections.shell import session
 from nornir_stack.file_tasks import local_files
 from nornir_stack.file_tasks.tree.comparison import plan_tree
 from nornir_stack.file_tasks.tree.local import Exclusions, Folder, LocalTree
@@ -238,3 +241,48 @@ def test_a_set_of_files_stops_at_the_one_that_fails_and_names_it(host):
     report = host.run(write_files, contents={f"{host.root}/{name}": "1" for name in ("a", "missing/b", "c")})
     assert f"`write {host.root}/missing/b` ended" in reasons(report)
     assert read_tree(host.root) == {"folder": None, "a": "1"}
+
+
+@pytest.fixture(params=["dash", "bash"])
+def any_shell(request, tmp_path, monkeypatch):
+    """Let this program be the `sh` of the commands."""
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/sh").symlink_to(shutil.which(request.param))
+    monkeypatch.setattr(session, "PRELUDE", f"{session.PRELUDE}PATH={tmp_path}/bin:$PATH\n")
+
+
+@pytest.mark.usefixtures("any_shell")
+def test_many_new_files_keep_each_byte_and_count_as_ours(host):
+    """Short texts pass the parser of the shell, and other contents do not."""
+    texts = [b"", b"\n\n", b"a'b\"\\n%s $(id) `id`\r\n\t", b"-n", b"=", bytes(range(256)), "é".encode(), b"x" * 20000]
+    contents = {f"{host.root}/{name}": text for name, text in zip(ODD_NAMES[:-1], itertools.cycle(texts))}
+    assert host.change(write_files, contents=contents) == list(contents)
+    assert {str(path): path.read_bytes() for path in host.root.iterdir()} == contents
+    assert {mode_of(path) for path in host.root.iterdir()} == {0o644}
+    assert host.change(write_files, contents=dict.fromkeys(contents, "new")) == list(contents)
+    assert host.run(write_files, contents=contents).ok
+    assert [change.description for change in host.changes] == [f"write {path}" for path in contents]
+
+
+def test_many_new_files_share_their_programs_and_hide_their_secrets(host):
+    contents = {f"{host.root}/a": "1", f"{host.root}/b": "2", f"{host.root}/c": Secret(literal="correct-horse-battery")}
+    assert host.run(write_files, contents=contents).ok
+    assert host.sent[-1].line == f"write 3 files in {host.root}"
+    assert "horse" not in str([command.argv for command in host.sent])
+    assert [mode_of(Path(path)) for path in contents] == [0o644, 0o644, 0o600]
+
+
+def test_equal_files_of_a_set_get_their_mode_and_links_stay(host):
+    make_tree(host.root, {"same": "x", "target": "x", "link": "-> target", "dangling": "-> made"})
+    contents = {f"{host.root}/{name}": "x" for name in ("a", "same", "b", "link", "dangling", "c")}
+    host.change(write_files, contents=contents, mode="4750", owner=host.root.owner())
+    assert {mode_of(Path(path)) for path in contents} == {0o4750}
+    assert [read_tree(host.root)[name] for name in ("link", "dangling", "made")] == ["-> target", "-> made", "x"]
+
+
+def test_many_new_files_arrive_completely_or_not_at_all(host, monkeypatch):
+    """A limit for the size of files stands for a full disk."""
+    monkeypatch.setattr(session, "PRELUDE", f"{session.PRELUDE}trap '' XFSZ; ulimit -f 2\n")
+    contents = {f"{host.root}/a": "1", f"{host.root}/b": "2" * 5000, f"{host.root}/c": "3"}
+    assert "write 3 files" in host.refusal(write_files, contents=contents)
+    assert "does not exist" in host.refusal(write_files, contents={f"{host.root}/missing/{name}": "1" for name in "abc"})

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from nornir_stack.remote_files.shell import file_commands
+from nornir_stack.remote_files.shell.creation import NewEntry, create_entries
 from nornir_stack.remote_files.states import LINK, FileState
 from nornir_stack.secret import reveal
 
@@ -75,6 +76,16 @@ def test_a_link_at_the_end_of_a_path_is_refused(place, operation):
     done = place.run(OPERATIONS[operation](str(link)))
     place.assert_refused(done)
     assert f"{link} is a link that the user" in done.stderr.decode()
+
+
+def test_the_commands_for_many_files_refuse_a_link(place):
+    """Also if the file behind it has the desired content."""
+    (place.home / "tenant.link").symlink_to(place.kept)
+    (place.home / "tenant.file").symlink_to(place.kept / "file")
+    for path in ("tenant.link/file", "tenant.file"):
+        place.assert_refused(place.run(file_commands.compare_command({f"{place.home}/{path}": b"private"}, 100, "mark")))
+    create = create_entries(f"{place.home}/tenant.link", [NewEntry("file", "new", "644")], owner="", label="create")
+    place.assert_refused(place.run(create))
 
 
 def test_a_link_to_nothing_creates_no_file(place):
