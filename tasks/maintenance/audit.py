@@ -6,7 +6,7 @@ from nornir_stack.tasks.maintenance.health.readable_secrets import readable_secr
 from nornir_stack.tasks.maintenance.settings import Care
 from nornir_stack.tasks.monitoring.targets import monitoring_ports
 from nornir_stack.tasks.openstack.audit.cloud import audit_cloud
-from nornir_stack.tasks.openstack.cloud import INSTANCES
+from nornir_stack.tasks.openstack.declared.cloud_host import INSTANCES
 from nornir_stack.tasks.system.upkeep import unchecked_hosts
 from nornir_stack.text import advised_chain
 

@@ -20,7 +20,7 @@ from nornir_stack.tasks.maintenance.service_state import (
     read_service_state,
     service_state,
 )
-from nornir_stack.tasks.openstack.cloud import INSTANCES
+from nornir_stack.tasks.openstack.declared.cloud_host import INSTANCES
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines
 from nornir_stack.tasks.system.reboot import AFTER_ANSWER

@@ -16,7 +16,7 @@ from nornir_stack.tasks.maintenance.patching.upgrade_host import wait_for_boot
 from nornir_stack.tasks.maintenance.power import start_services
 from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.tasks.maintenance.service_state import service_state
-from nornir_stack.tasks.openstack.cloud import CLOUD, INSTANCES
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, INSTANCES
 from nornir_stack.tasks.openstack.upkeep.instances import instances_run, refill_nodes
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
 from nornir_stack.tasks.vm.hypervisor.guests import start_vms

@@ -8,7 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.openstack.deployment.api_proxy import PROXY_UNIT
+from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT
 from nornir_stack.tasks.openstack.services.registry import all_units
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import list_running

@@ -9,8 +9,8 @@ from . import nova as nova
 from . import octavia as octavia
 from . import packstack as packstack
 from . import swift as swift
-from .cloud import CLOUD as CLOUD
-from .cloud import INSTANCES as INSTANCES
+from .declared.cloud_host import CLOUD as CLOUD
+from .declared.cloud_host import INSTANCES as INSTANCES
 from .deploy import deploy as deploy
 from .firewall.deploy import deploy_firewall as deploy_firewall
 from .renew_certificates import renew_certificates as renew_certificates

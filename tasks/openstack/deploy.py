@@ -8,17 +8,30 @@ from nornir.core.task import Task
 
 from nornir_stack import Check, Duration, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.openstack.certificates import trust_authority
+from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
+from nornir_stack.tasks.openstack.ceph.pools import ceph_pools, ceph_users
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.cinder.volume_node import service_status as cinder_status
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node, volume_service_problems
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
-from nornir_stack.tasks.openstack.databases import databases, read_database_authority, trust_database
-from nornir_stack.tasks.openstack.deployment.access_files import write_access_files
-from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy
-from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_pools, ceph_users
-from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
-from nornir_stack.tasks.openstack.deployment.https import (
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB, cloud_settings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
+from nornir_stack.tasks.openstack.firewall.deploy import deploy_firewall
+from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems
+from nornir_stack.tasks.openstack.hosts.turns import restart_stale_members, take_turns
+from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
+from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
+from nornir_stack.tasks.openstack.keystone.fernet_keys import give_keys, read_fernet_keys
+from nornir_stack.tasks.openstack.keystone.register import register_services
+from nornir_stack.tasks.openstack.mariadb.databases import databases, read_database_authority, trust_database
+from nornir_stack.tasks.openstack.mariadb.keepalive import set_tcp_keepalive
+from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents, network_node
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
+from nornir_stack.tasks.openstack.neutron.ovn_sync import finish_ovn_rebuild
+from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
+from nornir_stack.tasks.openstack.proxies.access_files import write_access_files
+from nornir_stack.tasks.openstack.proxies.haproxy import api_proxy
+from nornir_stack.tasks.openstack.proxies.https import (
     SiteNames,
     check_client,
     https_site,
@@ -26,32 +39,20 @@ from nornir_stack.tasks.openstack.deployment.https import (
     renamed_endpoints,
     require_internal_client,
 )
-from nornir_stack.tasks.openstack.deployment.keepalive import set_tcp_keepalive
-from nornir_stack.tasks.openstack.deployment.node_packages import node_packages
-from nornir_stack.tasks.openstack.deployment.ovn_sync import finish_ovn_rebuild
-from nornir_stack.tasks.openstack.deployment.rabbitmq import rabbitmq
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq
-from nornir_stack.tasks.openstack.deployment.register import register_services
-from nornir_stack.tasks.openstack.deployment.service import deploy_service
-from nornir_stack.tasks.openstack.firewall.deploy import deploy_firewall
-from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
-from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get
-from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
-from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
-from nornir_stack.tasks.openstack.keystone.fernet_keys import give_keys, read_fernet_keys
-from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents, network_node
-from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
-from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
-from nornir_stack.tasks.openstack.permissions import protect_files
-from nornir_stack.tasks.openstack.secret_record import record_secret, refuse_doubtful_new_secret
+from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq
+from nornir_stack.tasks.openstack.rabbitmq.user import rabbitmq
+from nornir_stack.tasks.openstack.security.certificates import trust_authority
+from nornir_stack.tasks.openstack.security.permissions import protect_files
+from nornir_stack.tasks.openstack.security.secret_record import record_secret, refuse_doubtful_new_secret
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
+from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
+from nornir_stack.tasks.openstack.service_setup.node_packages import node_packages
+from nornir_stack.tasks.openstack.service_setup.service import deploy_service
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems
 from nornir_stack.tasks.openstack.swift.rings import SwiftLayout, create_rings, get_layout, grow_rings
 from nornir_stack.tasks.openstack.swift.storage import prepare_storage, storage_node
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, require_systems
 from nornir_stack.tasks.openstack.topology import (
     CLOUD_CEPH,
     COMPUTE,
@@ -62,7 +63,6 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
     local_topology,
 )
-from nornir_stack.tasks.openstack.turns import restart_stale_members, take_turns
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.master_secret import require_strong
 

@@ -6,19 +6,19 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Run, chain, hosts, sh
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.certificates import certificates as galera_certificates
-from nornir_stack.tasks.openstack import certificates
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB
-from nornir_stack.tasks.openstack.deployment.access_files import write_access_files
-from nornir_stack.tasks.openstack.deployment.api_proxy import PROXY_UNIT
-from nornir_stack.tasks.openstack.deployment.https import certificate_files, read_site_names
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import RABBITMQ
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
+from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.neutron import ovn
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_CLIENTS, write_client_certificate, write_member_certificates
-from nornir_stack.tasks.openstack.secret_record import require_same_secret
+from nornir_stack.tasks.openstack.proxies.access_files import write_access_files
+from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT
+from nornir_stack.tasks.openstack.proxies.https import certificate_files, read_site_names
+from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ
+from nornir_stack.tasks.openstack.security import certificates
+from nornir_stack.tasks.openstack.security.secret_record import require_same_secret
 from nornir_stack.tasks.openstack.services.neutron import OVN_FOLDER, OVN_METADATA_AGENT
-from nornir_stack.tasks.openstack.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.swift.rings import get_layout
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, Topology, get_topology
 from nornir_stack.tasks.system.authority import expires_soon
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale

@@ -25,6 +25,9 @@ PhysicalNetwork = Annotated[
 ]
 # `swift-ring-builder add` reads the text after a `_` as a comment: d_1 would become the device d.
 SwiftDevice = Annotated[str, matching(r"[A-Za-z0-9][A-Za-z0-9.-]*", "a folder of /srv/node: letters, digits, dots and -")]
+# The value of an option: one value, several (MultiOpt), or null, which removes the option so that its default applies.
+Plain = bool | int | float | str | tuple[str, ...] | None
+Value = Secret | bool | int | float | str | tuple[str, ...] | None
 Keymap = Annotated[str, matching(r"[a-z]{2}(-[a-z]{2})?", "a keymap of QEMU, such as de or en-us")]
 
 

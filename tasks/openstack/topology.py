@@ -1,8 +1,6 @@
-"""The cloud that the inventory declares: which host has which service, the databases' address and all passwords."""
+"""The cloud that the inventory declares: read it, check it, and tell which host has which service."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
-from typing import Literal
+from dataclasses import dataclass, replace
 
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
@@ -11,20 +9,24 @@ from nornir_stack import Secret, UsageError, role, settings_of
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid
 from nornir_stack.tasks.ceph.settings import CEPH, count_copies
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS, CLOUD_DB, INSTANCES
-from nornir_stack.tasks.openstack.services.common_options import DATABASE_AUTHORITY, LOOPBACK
-from nornir_stack.tasks.openstack.services.nova import ConsoleProxy
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS, CLOUD_DB, INSTANCES
+from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
-from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate, OpenStackSettings, SwiftSettings
-from nornir_stack.tasks.system.master_secret import derive, derive_lasting
+from nornir_stack.tasks.openstack.services.topology_values import (
+    CephStorage,
+    ConsoleProxy,
+    TopologyValues,
+    VirtualIps,
+    derive_password,
+)
+from nornir_stack.tasks.openstack.settings import CinderSettings, OpenStackSettings, SwiftSettings
 from nornir_stack.text import did_you_mean
 
 CONTROLLER, STORAGE = role("controller"), role("storage")
 NETWORK, COMPUTE = role("network"), role("compute")
 CLOUD_CEPH = CEPH - INSTANCES
-DATABASE_PORT, MEMCACHED_PORT = 3306, 11211
-RABBITMQ_TLS_PORT = 5671
+DATABASE_PORT = 3306
 _CLOUD_WIDE = ("secret", "admin_password", "region", "https", "network_driver", "balancer_driver", "listener")
 CONVERT = "For a cloud that runs without virtual IPs, run site.convert_cloud."
 _WITHOUT_VIRTUAL_IPS = """\
@@ -39,119 +41,17 @@ _WITHOUT_VIRTUAL_IPS = """\
 
 
 @dataclass(frozen=True, kw_only=True)
-class VirtualIps:
-    """The two addresses at which services and users reach a cloud, whichever controller answers."""
-
-    internal_address: str
-    internal_name: str
-    public_address: str
-    public_name: str
-
-
-@dataclass(frozen=True, kw_only=True)
-class CephStorage:
-    """The Ceph that has the images, the volumes and the disks of instances.
-
-    Attributes:
-        secrets: The UUID under which libvirt has the key of the user `nova`, and that of `cinder`.
-        copies: Of all data.
-        compute_nodes: Their number. Each reports the whole Ceph as its own disk.
-    """
-
-    secrets: Mapping[str, str]
-    copies: int
-    compute_nodes: int
-
-
-@dataclass(frozen=True, kw_only=True)
-class Topology:
-    """A cloud, as one of its controllers sees it.
-
-    Attributes:
-        controller: Name of that controller. From `get_topology`, it is the first one.
-        address: Address of that controller.
-        controllers: Name and address of all controllers, in declared order. Empty means only `controller`.
-        https: The operator's certificate for the public endpoints. True: the library creates it.
-        region: Keystone's region.
-        database: Address and port at which services reach their databases.
-        secret: The secret from which all passwords of services are derived.
-        admin_password: Password of Keystone's user `admin`.
-        workers: Processes of each API. None: the packages' default.
-        compute_driver: `kvm`, `qemu` or `fake`.
-        runs_instances: The inventory has compute or network nodes. Otherwise the cloud has Keystone and Swift only.
-        console: The proxy for SPICE consoles.
-        volume_nodes: Storage nodes with a volume group for Cinder, and their settings.
-        telemetry: The cloud has Gnocchi and Ceilometer.
-        network_driver: `openvswitch` or `ovn`.
-        balancer_driver: `ovn` or `fake`. None: the cloud does not have Octavia.
-        virtual_ips: Where clients reach the services. The APIs themselves listen at the loopback address, behind HAProxy.
-        ceph: None: images and the disks of instances are files, and volumes are on the volume nodes.
-        has_swift: A storage node has devices for Swift.
-    """
-
-    controller: str
-    address: str
-    region: str
-    database: tuple[str, int]
-    secret: Secret
-    admin_password: Secret
-    workers: int | None
-    compute_driver: str
-    runs_instances: bool
-    console: ConsoleProxy
-    virtual_ips: VirtualIps
-    volume_nodes: Mapping[str, CinderSettings] = field(default_factory=dict)
-    telemetry: bool = False
-    network_driver: str = "ovn"
-    balancer_driver: str | None = None
-    https: HttpsCertificate | Literal[True] = True
-    ceph: CephStorage | None = None
-    has_swift: bool = False
-    controllers: Mapping[str, str] = field(default_factory=dict)
+class Topology(TopologyValues):
+    """A cloud, as one of its controllers sees it: its values, and the services that follow from them."""
 
     def on(self, host: str) -> Topology:
         """Return the cloud as a host sees it. Other hosts than controllers see it as the first controller does."""
         return replace(self, controller=host, address=self.controllers[host]) if host in self.controllers else self
 
-    @property
-    def is_redundant(self) -> bool:
-        """Whether the cloud has several controllers."""
-        return len(self.controllers) > 1
-
-    @property
-    def addresses(self) -> tuple[str, ...]:
-        """The addresses of all controllers."""
-        return tuple(self.controllers.values()) or (self.address,)
-
     def hosts_of(self, service: Service) -> dict[str, str]:
         """Return the name and the address of each controller that runs a service."""
         controllers = list(self.controllers.items()) or [(self.controller, self.address)]
         return dict(controllers if service.is_redundant else controllers[:1])
-
-    @property
-    def internal_host(self) -> str:
-        """The name in internal URLs."""
-        return self.virtual_ips.internal_name
-
-    @property
-    def public_host(self) -> str:
-        """The name in the URLs for users."""
-        return self.virtual_ips.public_name
-
-    @property
-    def memcached(self) -> str:
-        """Host and port of memcached. With a cache for each controller, a revoked token would stay valid on the others."""
-        return f"{self.internal_host}:{MEMCACHED_PORT}"
-
-    @property
-    def has_volumes(self) -> bool:
-        return bool(self.volume_nodes or self.ceph)
-
-    @property
-    def has_backups(self) -> bool:
-        """Whether users can back up volumes. Swift stores the backups, and a fake volume has no data."""
-        has_data = bool(self.ceph) or any(node.backend == "lvm" for node in self.volume_nodes.values())
-        return self.has_swift and has_data
 
     @property
     def services(self) -> tuple[Service, ...]:
@@ -162,61 +62,6 @@ class Topology:
     def own_services(self) -> tuple[Service, ...]:
         """The services that run on `controller`."""
         return tuple(service for service in self.services if self.controller in self.hosts_of(service))
-
-    @property
-    def uses_iscsi(self) -> bool:
-        """Whether compute nodes reach volumes by iSCSI."""
-        return bool(self.volume_nodes) and self.compute_driver != "fake"
-
-    @property
-    def measures_instances(self) -> bool:
-        """Whether compute nodes measure what instances use. This needs libvirt."""
-        return self.telemetry and self.compute_driver != "fake"
-
-    @property
-    def keystone_url(self) -> str:
-        return f"https://{self.internal_host}:5000"
-
-    @property
-    def public_keystone_url(self) -> str:
-        """Where users log in."""
-        return f"https://{self.public_host}/identity/v3"
-
-    @property
-    def transport_url(self) -> Secret:
-        """The URL of RabbitMQ with its password."""
-        password = self.password("messages").reveal()
-        return Secret(literal=f"rabbit://openstack:{password}@{self.internal_host}:{RABBITMQ_TLS_PORT}/")
-
-    def password(self, purpose: str) -> Secret:
-        """Return the password for a purpose, such as `database nova`. The same purpose always gives the same password."""
-        return derive_password(self.secret, purpose)
-
-    def lasting_password(self, purpose: str) -> Secret:
-        """Return a password on which stored data depend. Unlike `password`, it survives `site.change_secret`."""
-        return lasting_password(self.secret, purpose)
-
-    def database_url(self, database: str) -> Secret:
-        """Return the URL of a database for oslo.db.
-
-        The URL always has a port. Otherwise Nova's templates for cells would contain the port `None`.
-        """
-        host, port = self.database
-        user = database_user(database)
-        password = self.password(f"database {user}").reveal()
-        # Any member may answer at the virtual IP, and a member's certificate has only its own address.
-        tls = f"?ssl_ca={DATABASE_AUTHORITY}&ssl_check_hostname=false"
-        return Secret(literal=f"mysql+pymysql://{user}:{password}@{host}:{port}/{database}{tls}")
-
-
-def derive_password(secret: Secret, purpose: str) -> Secret:
-    """Return the password for a purpose from the secret of a cloud."""
-    return Secret(literal=derive(secret, purpose).hex()[:32])
-
-
-def lasting_password(secret: Secret, purpose: str) -> Secret:
-    """Return the password for a purpose, which is the same for all successors of the secret."""
-    return Secret(literal=derive_lasting(secret, purpose).hex()[:32])
 
 
 def cloud_secret(inventory: Inventory) -> Secret:
@@ -230,11 +75,6 @@ def cloud_secret(inventory: Inventory) -> Secret:
 def cloud_password(inventory: Inventory, purpose: str) -> Secret:
     """Return what `Topology.password` does, also for a cloud that others installed."""
     return derive_password(cloud_secret(inventory), purpose)
-
-
-def database_user(database: str) -> str:
-    """Return the user of a service's database. Nova's three databases have one user."""
-    return database.partition("_")[0]
 
 
 def get_topology(inventory: Inventory) -> Topology:

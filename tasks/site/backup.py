@@ -11,7 +11,7 @@ from nornir_stack.tasks.galera.backups.embedded import plan_embedded_backup
 from nornir_stack.tasks.openstack.backups.checks import check_saved_cloud, check_silent_hosts, have_copies, silent_host_advice
 from nornir_stack.tasks.openstack.backups.resources import Resource, cloud_contents, compute_ids, deleted_instances
 from nornir_stack.tasks.openstack.backups.saved_files import service_files
-from nornir_stack.tasks.openstack.cloud import cloud_settings
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.topology import CONTROLLER, get_topology
 from nornir_stack.tasks.site.backups.catalog import (
     MANIFEST,

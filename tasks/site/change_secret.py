@@ -18,8 +18,8 @@ from nornir_stack import (
     chain,
     login_parameters,
 )
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import cloud_secret, get_topology
 from nornir_stack.tasks.openstack.upkeep.new_secret import apply_new_secret, check_secret_change
 from nornir_stack.tasks.system.master_secret import next_secret

@@ -4,7 +4,7 @@ from nornir_stack import Chain, DeviceClient, LibvirtClient, OpenStackClient, Ru
 from nornir_stack.tasks.ceph.parts.noout import has_noout
 from nornir_stack.tasks.ceph.replace import replace_host
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
-from nornir_stack.tasks.openstack.cloud import CLOUD_DB
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
 from nornir_stack.tasks.openstack.upkeep.replacement import inspect_compute_node, require_new_machine

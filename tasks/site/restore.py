@@ -9,8 +9,8 @@ from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
 from nornir_stack.tasks.galera.restore import restore_cluster
 from nornir_stack.tasks.openstack.backups.resources import Resource, cloud_contents
 from nornir_stack.tasks.openstack.backups.restore import create_pools, remaining_steps, reset_clients
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB
-from nornir_stack.tasks.openstack.nova.identity import restore_identity
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
+from nornir_stack.tasks.openstack.nova.nodes.identity import restore_identity
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, get_topology
 from nornir_stack.tasks.openstack.upkeep.instances import reboot_failed_instances
 from nornir_stack.tasks.site.backups.catalog import DATABASES, DISK, FILES, Backup, Manifest, choose_backup, describe_backup

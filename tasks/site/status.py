@@ -7,7 +7,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, OpenStackClient, Result, Run, UsageError, bind, chain
 from nornir_stack.tasks.maintenance.outage.note import read_note
 from nornir_stack.tasks.monitoring.settings import MONITORING
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.openstack.upkeep.status import report_status

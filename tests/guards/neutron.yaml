@@ -27,7 +27,7 @@ dangerous:
   tasks/openstack/neutron/agents.py:
     danger: Restarts Neutron's agents, and removes a bridge mapping.
     tests: [tests/unit/openstack/neutron/test_network_node.py, tests/unit/openstack/test_systems.py]
-  tasks/openstack/neutron/driver.py:
+  tasks/openstack/existing/network_driver.py:
     danger: Refuses a change of the network driver, which would disconnect all instances.
     tests: [tests/unit/openstack/neutron/test_network_node.py]
   tasks/openstack/neutron/ovn.py:

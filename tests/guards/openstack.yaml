@@ -53,19 +53,19 @@ dangerous:
   tasks/site/backups/store_access.py:
     danger: Gives the cloud a login on another host.
     tests: [tests/unit/site/test_backup.py]
-  tasks/openstack/deployment/ovn_sync.py:
+  tasks/openstack/neutron/ovn_sync.py:
     danger: Lets Neutron overwrite the databases of OVN.
     tests: [tests/unit/openstack/test_ovn_sync.py]
   tasks/site/change_secret.py:
     danger: Replaces the secret from which all keys are derived.
     tests: [tests/unit/openstack/test_secret.py]
-  tasks/openstack/secret_record.py:
+  tasks/openstack/security/secret_record.py:
     danger: Decides whether a run may change all passwords.
     tests: [tests/unit/openstack/test_secret.py]
   tasks/openstack/firewall/deploy.py:
     danger: Loads packet filters, which can cut off hosts from each other.
     tests: [tests/unit/openstack/test_firewall.py]
-  tasks/openstack/certificates.py:
+  tasks/openstack/security/certificates.py:
     danger: Replaces the certificates of QEMU, and adds a CA to the system.
     tests: [tests/unit/openstack/test_certificates.py]
   tasks/openstack/renew_certificates.py:
@@ -101,7 +101,7 @@ dangerous:
   tasks/openstack/config/host_name.py:
     danger: Could rename services, which would lose their instances, ports and volumes.
     tests:
-      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/service_setup/test_deploy_steps.py
       - tests/unit/openstack/config/test_host_name.py
   tasks/openstack/keystone/catalog.py:
     danger: Overwrites the URL of an endpoint.
@@ -189,35 +189,35 @@ dangerous:
   tasks/openstack/horizon/deploy.py:
     danger: Removes the default site of Apache, and restarts Apache.
     tests:
-      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/service_setup/test_deploy_steps.py
       - tests/unit/openstack/test_systems.py
-  tasks/openstack/deployment/first_start.py:
+  tasks/openstack/service_setup/first_start.py:
     danger: Bootstraps Keystone, and creates keys and the authority of Octavia.
     tests:
-      - tests/unit/openstack/deployment/test_deploy_steps.py
-  tasks/openstack/deployment/https.py:
+      - tests/unit/openstack/service_setup/test_deploy_steps.py
+  tasks/openstack/proxies/https.py:
     danger: Restarts Apache, and moves public endpoints.
     tests:
-      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/service_setup/test_deploy_steps.py
       - tests/unit/openstack/test_deploy.py
-  tasks/openstack/deployment/node_packages.py:
+  tasks/openstack/service_setup/node_packages.py:
     danger: Installs Nova, also on a host that could belong to another cloud.
     tests:
       - tests/unit/openstack/test_node_packages.py
-  tasks/openstack/deployment/rabbitmq.py:
+  tasks/openstack/rabbitmq/user.py:
     danger: Overwrites the password with which all services log in.
     tests:
-      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/service_setup/test_deploy_steps.py
       - tests/unit/openstack/test_systems.py
-  tasks/openstack/deployment/register.py:
+  tasks/openstack/keystone/register.py:
     danger: Overwrites the passwords of services.
     tests:
-      - tests/unit/openstack/deployment/test_deploy_steps.py
-      - tests/unit/openstack/deployment/test_register.py
-  tasks/openstack/deployment/service.py:
+      - tests/unit/openstack/service_setup/test_deploy_steps.py
+      - tests/unit/openstack/keystone/test_register.py
+  tasks/openstack/service_setup/service.py:
     danger: Overwrites the options of a service, migrates its databases, and restarts it.
     tests:
-      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/service_setup/test_deploy_steps.py
       - tests/unit/openstack/test_systems.py
   tasks/openstack/packstack/deploy.py:
     danger: Plans a run of packstack, which overwrites the configuration of all hosts.
@@ -232,10 +232,10 @@ dangerous:
     danger: Starts packstack.
     tests:
       - tests/unit/openstack/packstack/test_deploy.py
-  tasks/openstack/databases.py:
+  tasks/openstack/mariadb/databases.py:
     danger: Restarts MariaDB, overwrites passwords, and migrates databases.
     tests:
-      - tests/unit/openstack/deployment/test_deploy_steps.py
+      - tests/unit/openstack/service_setup/test_deploy_steps.py
       - tests/unit/openstack/test_systems.py
   tasks/openstack/deploy.py:
     danger: Plans the bootstrap of a cloud, and the restart of its services.
@@ -243,13 +243,13 @@ dangerous:
       - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_deploy.py
       - tests/unit/openstack/test_deploy_redundant.py
-  tasks/openstack/shape.py:
+  tasks/openstack/existing/shape.py:
     danger: Refuses a change of shape, which would lose networks, images, disks or queues.
     tests:
       - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_firewall.py
       - tests/unit/openstack/test_deploy.py
-  tasks/openstack/deployment/existing_cloud.py:
+  tasks/openstack/service_setup/existing_cloud.py:
     danger: Refuses names and secrets with which the services would no longer reach each other.
     tests:
       - tests/unit/openstack/test_cloud_shape.py
@@ -266,7 +266,7 @@ dangerous:
   tasks/site/machines/requirements.py:
     danger: Refuses machines that do not suit the inventory.
     tests: [tests/unit/test_deploy_cloud_guards.py, tests/unit/test_deploy_cloud_machines.py]
-  tasks/openstack/systems.py:
+  tasks/openstack/hosts/systems.py:
     danger: Refuses hosts on which the packages do not fit.
     tests:
       - tests/unit/openstack/test_deploy.py
@@ -278,25 +278,25 @@ dangerous:
       - tests/unit/test_deploy_cloud_guards.py
       - tests/unit/test_deploy_cloud.py
       - tests/unit/openstack/test_systems.py
-  tasks/openstack/deployment/api_proxy.py:
+  tasks/openstack/proxies/haproxy.py:
     danger: Restarts the HAProxy of the services.
     tests: [tests/unit/openstack/test_cloud_shape.py, tests/unit/site/test_growth.py]
-  tasks/openstack/turns.py:
+  tasks/openstack/hosts/turns.py:
     danger: Restarts the members of RabbitMQ and OVN, and the copies of other services.
     tests: [tests/unit/openstack/test_turns.py]
-  tasks/openstack/deployment/rabbitmq_cluster.py:
+  tasks/openstack/rabbitmq/cluster.py:
     danger: Bootstraps and restarts RabbitMQ.
     tests: [tests/unit/openstack/test_cloud_shape.py]
   tasks/openstack/neutron/ovn_cluster.py:
     danger: Bootstraps and restarts OVN's databases.
     tests: [tests/unit/openstack/test_cloud_shape.py]
 harmless:
-  tasks/openstack/deployment/standby.py: Only writes a script and a drop-in of its own.
+  tasks/openstack/service_setup/standby.py: Only writes a script and a drop-in of its own.
   tasks/site/backups/files.py: Only deletes its own copies, and unpacks files on the hosts that restore.py has chosen.
   tasks/site/backups/host_state.py: Only writes the marker of a restore.
   tasks/site/backups/store.py: Only runs the scripts of other modules.
-  tasks/openstack/permissions.py: Only sets owners and modes with which each service can still read its files.
+  tasks/openstack/security/permissions.py: Only sets owners and modes with which each service can still read its files.
   tasks/openstack/verification/verify.py: Only creates a flavor and an image, and runs Tempest in its own projects.
-  tasks/openstack/deployment/ceph_access.py: Only creates pools, and users with derived keys.
-  tasks/openstack/deployment/access_files.py: Writes two files without secrets on this machine, and keeps the old ones.
+  tasks/openstack/ceph/pools.py: Only creates pools, and users with derived keys.
+  tasks/openstack/proxies/access_files.py: Writes two files without secrets on this machine, and keeps the old ones.
   tasks/openstack/horizon/sessions.py: Only installs and starts memcached, and writes its own file of settings.

@@ -92,7 +92,7 @@ dangerous:
     tests:
       - tests/unit/system/test_authority.py
       - tests/unit/galera/test_certificates.py
-      - tests/unit/openstack/deployment/test_https.py
+      - tests/unit/openstack/proxies/test_https.py
   tasks/system/text_files.py:
     danger: Replaces and removes lines of any file.
     tests: [tests/unit/file_tasks/test_text_files.py]

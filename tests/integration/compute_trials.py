@@ -11,15 +11,15 @@ from nornir_stack.execution.host_runner import survey
 from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.openstack.config.apply import edit_file
-from nornir_stack.tasks.openstack.nova.node_rules import DISABLED_REASON_PREFIX
-from nornir_stack.tasks.openstack.nova.node_status import (
+from nornir_stack.tasks.openstack.nova.manage_nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
+from nornir_stack.tasks.openstack.nova.nodes.node_rules import DISABLED_REASON_PREFIX
+from nornir_stack.tasks.openstack.nova.nodes.node_status import (
     ComputeNodes,
     get_json,
     list_compute_nodes,
     node_status,
     raise_for_status,
 )
-from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
 from tests.integration import security_updates
 from tests.integration.cloud_lab import asked, enter, well
 

@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 
 from nornir_stack import survey
 from nornir_stack.connections.openstack import get_openstack
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.swift.s3 import DEFAULT_REGION, find_s3_url, s3_keys
 
 if TYPE_CHECKING:

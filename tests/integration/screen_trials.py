@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from nornir_stack.chains.chain import Chain
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import role
-from nornir_stack.tasks.openstack.nova.console import console_url, deploy_console
-from nornir_stack.tasks.openstack.nova.console_check import probe_spice, spice_problem
+from nornir_stack.tasks.openstack.nova.console.console_check import probe_spice, spice_problem
+from nornir_stack.tasks.openstack.nova.spice_consoles import console_url, deploy_console
 from tests.integration.cloud_lab import address, asked, enter, well
 from tests.integration.cloud_site import NODES, PUBLIC_NAME, virtual_ips
 

@@ -25,8 +25,8 @@ from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.cinder.volume_node import TGT_CONFIG
 from nornir_stack.tasks.openstack.deploy import deploy
-from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import flavor, image
-from nornir_stack.tasks.openstack.nova.nodes import add_node, drain_node
+from nornir_stack.tasks.openstack.nova.instances.images_flavors_keypairs import flavor, image
+from nornir_stack.tasks.openstack.nova.manage_nodes import add_node, drain_node
 from nornir_stack.tasks.openstack.services import cinder, neutron, nova
 from nornir_stack.tasks.storage.lvm import volume_groups
 from tests.integration import boot_sector, security_updates, usermode

@@ -15,7 +15,7 @@ import pytest
 
 from nornir_stack import Chain, Stage, hosts
 from nornir_stack.tasks import maintenance, neutron, nova, openstack, site
-from nornir_stack.tasks.openstack.deployment.https import https_site
+from nornir_stack.tasks.openstack.proxies.https import https_site
 from nornir_stack.tasks.system import authority
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, enter, well

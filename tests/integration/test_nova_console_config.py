@@ -11,8 +11,8 @@ from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.secret import Secret
 from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.keystone.ldap import deploy_ldap
-from nornir_stack.tasks.openstack.nova.console import console_config, deploy_console
-from nornir_stack.tasks.openstack.nova.console_check import NOVA_CONF
+from nornir_stack.tasks.openstack.nova.console.console_check import NOVA_CONF
+from nornir_stack.tasks.openstack.nova.spice_consoles import console_config, deploy_console
 from tests.integration.cloud_lab import address, cloud, enter, well
 
 if TYPE_CHECKING:

@@ -29,8 +29,8 @@ from nornir_stack.tasks.openstack.neutron.agents import agent_status, network_no
 from nornir_stack.tasks.openstack.neutron.delete_network import delete_network
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
 from nornir_stack.tasks.openstack.neutron.provider_networks import provider_network
-from nornir_stack.tasks.openstack.nova.instances import deploy_instances, instance
-from nornir_stack.tasks.openstack.nova.undeclared import delete_instances
+from nornir_stack.tasks.openstack.nova.create_instances import deploy_instances, instance
+from nornir_stack.tasks.openstack.nova.undeclared_instances import delete_instances
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.swift.proxy_config import S3_FILTER
@@ -70,7 +70,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.lab import Lab
     from nornir_stack.reports.report import Report
-    from nornir_stack.tasks.openstack.nova.instance_plan import InstanceState
+    from nornir_stack.tasks.openstack.nova.instances.instance_plan import InstanceState
 
 # openstacksdk warns about its own calls and defaults
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]

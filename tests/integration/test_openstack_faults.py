@@ -8,7 +8,7 @@ import pytest
 from nornir_stack import Chain, Stage, bind, role
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.openstack.deploy import deploy
-from nornir_stack.tasks.openstack.nova.console import console_url, deploy_console
+from nornir_stack.tasks.openstack.nova.spice_consoles import console_url, deploy_console
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.site import deploy_cloud
 from tests.integration import compute_trials, screen_trials

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from nornir_stack import Chain, Stage, hosts
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.loadbalancer.deploy import deploy
-from nornir_stack.tasks.openstack.deployment.keepalive import set_tcp_keepalive
+from nornir_stack.tasks.openstack.mariadb.keepalive import set_tcp_keepalive
 from tests.integration.balancers import LB, WRITES, Twins
 from tests.integration.cluster_lab import DB, inside, measured
 from tests.integration.life import well

@@ -11,7 +11,7 @@ import pytest
 import nornir_stack
 from nornir_stack import bind, survey
 from nornir_stack.tasks import openstack
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.verification.suites import SERVICES
 from nornir_stack.tasks.openstack.verification.verify import read_outcomes
 from tests.integration.cloud_lab import well

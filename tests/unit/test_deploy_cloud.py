@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from nornir_stack.reports.survey import Survey
+from nornir_stack.tasks.openstack.declared.nova_settings import GlanceImage, NovaSettings
 from nornir_stack.tasks.openstack.installation.steps import image_file_blockers
-from nornir_stack.tasks.openstack.nova.settings import GlanceImage, NovaSettings
 from nornir_stack.tasks.site.machines.requirements import hostname_blockers
 from nornir_stack.tasks.vm.hypervisor.capacity import Reservation
 from nornir_stack.tasks.vm.hypervisor.cloud_machines import missing_vm_blockers

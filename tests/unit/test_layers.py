@@ -27,6 +27,13 @@ ORDER = """
     node  arguments  results  rollback  connections  changes  remote_files  settings  validation  selection  commands
     entry_points  paths  caching  signatures  stored_formats  text  values  secret  errors  redaction  quick_exit
 """.split()  # noqa: SIM905  the lines show the layers
+# The same for the files and folders of tasks/openstack, so that no two folders import each other.
+OPENSTACK = """
+    verification  renew_certificates  backups  audit  upkeep  installation  deploy  service_setup  proxies  rabbitmq  packstack
+    ceilometer  gnocchi  horizon  octavia  nova  cinder  neutron  swift  keystone  firewall  existing  mariadb  security  hosts
+    service_probe  api  config  topology  declared  services  ceph  settings
+""".split()  # noqa: SIM905  as ORDER
+ORDER[ORDER.index("tasks.ceph") : ORDER.index("tasks.ceph")] = [f"tasks.openstack.{name}" for name in OPENSTACK]
 # Modules of the engine that tasks may import, in addition to the names of the package itself.
 PUBLIC = {
     "caching",
@@ -42,8 +49,6 @@ PUBLIC = {
 }
 # The rounds in which Galera starts its members use `Plan`, which is not public.
 INTERNAL_PLAN = ("tasks.galera.steps.stages", "execution.chain_parts")
-# Cycles that are still to be removed.
-KNOWN_CYCLES = ("tasks.openstack.topology", "tasks.openstack.packstack.settings")
 
 
 def module_name(path: Path) -> str:
@@ -115,7 +120,7 @@ def test_imports_go_down() -> None:
 
 def test_no_import_cycle() -> None:
     """The error names the modules of a cycle."""
-    TopologicalSorter({module: imports_of(module) for module in FILES if short(module) not in KNOWN_CYCLES}).prepare()
+    TopologicalSorter({module: imports_of(module) for module in FILES}).prepare()
 
 
 def test_hidden_imports_count() -> None:

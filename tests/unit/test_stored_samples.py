@@ -27,7 +27,7 @@ from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.state.applied_state import APPLIED_STATE_FILE, parse_applied_state
 from nornir_stack.tasks.openstack.ceilometer.compact_plan import parse_record
 from nornir_stack.tasks.openstack.packstack.run import parse_progress
-from nornir_stack.tasks.openstack.secret_record import require_same_secret
+from nornir_stack.tasks.openstack.security.secret_record import require_same_secret
 from nornir_stack.tasks.site.backups.catalog import parse_backups, parse_manifest
 from nornir_stack.tasks.site.backups.host_state import parse_restore_marker
 from nornir_stack.tasks.storage.backups.last_backup import parse_record as parse_last_backup

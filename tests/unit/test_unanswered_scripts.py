@@ -9,7 +9,7 @@ from nornir_stack.tasks.maintenance.health.checks.units import UNITS
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE
 from nornir_stack.tasks.maintenance.patching.state import _PROBE, parse_patch_state
 from nornir_stack.tasks.maintenance.power import _LIST_VMS
-from nornir_stack.tasks.openstack.nova.compute_node import _OWNERS
+from nornir_stack.tasks.openstack.nova.nodes.compute_node import _OWNERS
 from tests import ROOT
 from tests.unit.script_shell import Shell
 

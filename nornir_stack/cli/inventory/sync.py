@@ -7,9 +7,9 @@ from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
 lazy from nornir_stack.execution.host_runner import survey
 lazy from nornir_stack.inventory.writer import format_yaml
-lazy from nornir_stack.tasks.openstack.cloud import CLOUD
-lazy from nornir_stack.tasks.openstack.nova.declared import declared_instances
-lazy from nornir_stack.tasks.openstack.nova.undeclared import CloudInstance, InstanceDrift, compare_instances
+lazy from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
+lazy from nornir_stack.tasks.openstack.nova.instances.declared import declared_instances
+lazy from nornir_stack.tasks.openstack.nova.undeclared_instances import CloudInstance, InstanceDrift, compare_instances
 
 _DIFFERENCES = 3
 

@@ -25,9 +25,9 @@ from nornir_stack.tasks.maintenance.outage.steps import (
 from nornir_stack.tasks.maintenance.patching.state import PatchState
 from nornir_stack.tasks.maintenance.resume import left_out_blockers
 from nornir_stack.tasks.maintenance.roles import upkeep_in
-from nornir_stack.tasks.openstack.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.topology import COMPUTE
+from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.upkeep.instances import empty_nodes, plan_nodes
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
 

@@ -9,7 +9,7 @@ from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.maintenance.outage.note import Outage
 from nornir_stack.tasks.maintenance.patching.state import PatchState
-from nornir_stack.tasks.openstack.cloud import INSTANCES
+from nornir_stack.tasks.openstack.declared.cloud_host import INSTANCES
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from nornir_stack.tasks.openstack.upkeep.instances import NodePlan
 from nornir_stack.text import join_words

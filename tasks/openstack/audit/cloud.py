@@ -7,8 +7,8 @@ from nornir.core.inventory import Host
 from nornir_stack import Run, bind, hosts
 from nornir_stack.tasks.openstack.audit import guide, reach
 from nornir_stack.tasks.openstack.audit.listeners import find_undeclared, read_listeners
+from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.topology import CONTROLLER, is_own_cloud
 from nornir_stack.tasks.system.upkeep import Finding, unchecked_hosts
 from nornir_stack.text import join_words

@@ -13,7 +13,7 @@ from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.audit.listeners import HostListeners
-from nornir_stack.tasks.openstack.cloud import CLOUD_BALANCERS
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
 from nornir_stack.tasks.system.firewall_backends.rules import Network
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES

@@ -5,8 +5,8 @@ from collections.abc import Collection
 from nornir.core.inventory import Inventory
 
 from nornir_stack import Run, Selector, hosts
-from nornir_stack.tasks.openstack.secret_record import check_secret
-from nornir_stack.tasks.openstack.shape import check_shape
+from nornir_stack.tasks.openstack.existing.shape import check_shape
+from nornir_stack.tasks.openstack.security.secret_record import check_secret
 from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
 from nornir_stack.tasks.openstack.upkeep.redundancy import is_one_spare_machine

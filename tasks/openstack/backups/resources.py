@@ -7,11 +7,11 @@ from typing import Literal
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
-from nornir_stack.tasks.openstack.databases import query_as_service
-from nornir_stack.tasks.openstack.services import cinder, glance, nova
+from nornir_stack.tasks.openstack.ceph import pools
+from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.topology import get_topology
 
-POOLS = (glance.POOL, cinder.POOL, nova.POOL)
+POOLS = (pools.IMAGES, pools.VOLUMES, pools.INSTANCES)
 _PROJECTS = "SELECT id, name FROM project WHERE is_domain = 0"
 _IMAGES = "SELECT id, name, owner FROM images WHERE deleted = 0 AND status IN ('active', 'deactivated') AND size > 0"
 _VOLUMES = """SELECT COALESCE(_name_id, id), display_name, project_id FROM volumes
@@ -67,10 +67,10 @@ def cloud_contents(task: Task) -> Result[CloudContents]:
     names = dict(query_as_service(node, topology, "keystone", _PROJECTS))
     resources = []
     for uuid, name, owner in query_as_service(node, topology, "glance", _IMAGES):
-        prefix = f"{glance.POOL}/{uuid}"
+        prefix = f"{pools.IMAGES}/{uuid}"
         resources.append(Resource(kind="image", id=uuid, name=name, project=names.get(owner, owner), prefix=prefix))
     for uuid, name, owner in query_as_service(node, topology, "cinder", _VOLUMES):
-        prefix = f"{cinder.POOL}/volume-{uuid}"
+        prefix = f"{pools.VOLUMES}/volume-{uuid}"
         resources.append(Resource(kind="volume", id=uuid, name=name, project=names.get(owner, owner), prefix=prefix))
     for uuid, name, owner, host, is_active, has_image in query_as_service(node, topology, "nova", _INSTANCES):
         instance = Resource(
@@ -78,7 +78,7 @@ def cloud_contents(task: Task) -> Result[CloudContents]:
             id=uuid,
             name=name,
             project=names.get(owner, owner),
-            prefix=f"{nova.POOL}/{uuid}_disk",
+            prefix=f"{pools.INSTANCES}/{uuid}_disk",
             needs_disk=bool(has_image),
             host=host,
             is_active=bool(is_active),

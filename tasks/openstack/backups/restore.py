@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from nornir.core.inventory import Inventory
 
 from nornir_stack import Run, bind, hosts
-from nornir_stack.tasks.openstack.cloud import cloud_settings
-from nornir_stack.tasks.openstack.deployment.ceph_access import ceph_pools, ceph_users
-from nornir_stack.tasks.openstack.deployment.ovn_sync import forget_old_databases
+from nornir_stack.tasks.openstack.ceph.pools import ceph_pools, ceph_users
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
+from nornir_stack.tasks.openstack.neutron.ovn_sync import forget_old_databases
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK
 from nornir_stack.tasks.system.services import service
 

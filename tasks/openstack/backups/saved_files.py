@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from nornir.core.inventory import Host, Inventory
 
-from nornir_stack.tasks.openstack.cloud import cloud_settings
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.keystone.ldap import LDAP_PACKAGES
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.openstack.services import nova

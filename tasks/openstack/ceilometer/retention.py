@@ -8,8 +8,8 @@ from nornir_stack import Node, RefusedError, Result, UsageError, parses_argument
 from nornir_stack.remote_files.ini import parse_ini
 from nornir_stack.tasks.openstack.ceilometer.settings import CeilometerSettings
 from nornir_stack.tasks.openstack.config.apply import AppliedConfig, apply_files
-from nornir_stack.tasks.openstack.config.settings import Value
 from nornir_stack.tasks.openstack.services.old_releases import OTHER_TTL_OPTIONS, SAMPLE_TTL_OPTIONS
+from nornir_stack.tasks.openstack.settings import Value
 
 _DAY = 86400
 

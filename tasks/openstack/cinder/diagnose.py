@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Check, Node, OpenStackClient, Result, Run, Survey, chain, read_script, settings_of, sh
 from nornir_stack.tasks.openstack.cinder.volume_node import CinderServices, service_status, volume_service_problems
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE
 

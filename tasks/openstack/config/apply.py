@@ -23,9 +23,10 @@ from nornir_stack import (
 from nornir_stack.remote_files.ini import edit_ini, get_values, syntax_problems
 from nornir_stack.secret import trace_secrets
 from nornir_stack.settings import raw_settings
-from nornir_stack.tasks.openstack.config.settings import ConfigSettings, Plain, Sections
+from nornir_stack.tasks.openstack.config.settings import ConfigSettings, Sections
 from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.services.registry import RunningUnit, all_units, dialect_of, units_reading, units_to_restart
+from nornir_stack.tasks.openstack.settings import Plain
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.services import restart_unit
 from nornir_stack.text import parse_pairs

@@ -4,12 +4,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from nornir_stack import Secret
 from nornir_stack.settings import AbsolutePath, Text
+from nornir_stack.tasks.openstack.settings import Value
 
-# The value of an option: one value, several (MultiOpt), or null, which removes the option so that its default applies.
-Plain = bool | int | float | str | tuple[str, ...] | None
-Value = Secret | bool | int | float | str | tuple[str, ...] | None
 Sections = Mapping[Text, Mapping[Text, Value]]
 
 

@@ -5,7 +5,8 @@ from collections.abc import Mapping
 
 from nornir_stack import Secret, UsageError
 from nornir_stack.remote_files.ini import Dialect, get_values, parse_ini
-from nornir_stack.tasks.openstack.config.settings import Sections, Value
+from nornir_stack.tasks.openstack.config.settings import Sections
+from nornir_stack.tasks.openstack.settings import Value
 
 # oslo_config.types.Boolean
 _TRUE = frozenset({"true", "1", "on", "yes"})

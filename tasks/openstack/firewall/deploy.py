@@ -23,7 +23,9 @@ from nornir_stack import (
     sh,
 )
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_BALANCERS
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_BALANCERS
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
+from nornir_stack.tasks.openstack.existing.shape import check_shape
 from nornir_stack.tasks.openstack.firewall.ports import (
     CLIENTS,
     CLOUD_HOSTS,
@@ -37,10 +39,8 @@ from nornir_stack.tasks.openstack.firewall.ports import (
     service_addresses,
 )
 from nornir_stack.tasks.openstack.firewall.rules import TABLE, render_rules
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
-from nornir_stack.tasks.openstack.shape import check_shape
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWORK, get_topology, is_own_cloud
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in

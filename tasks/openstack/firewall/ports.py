@@ -15,21 +15,20 @@ from nornir_stack.tasks.galera.backups.binlog_stream import PORT as BINLOG_PORT
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.loadbalancer.haproxy_config import PEER_PORT
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, check_ports
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_BALANCERS, CLOUD_DB, INSTANCES
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
-from nornir_stack.tasks.openstack.nova.settings import Instance, InstanceSettings, NovaSettings
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_BALANCERS, CLOUD_DB, INSTANCES
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
+from nornir_stack.tasks.openstack.declared.nova_settings import Instance, InstanceSettings, NovaSettings
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.services.service import Clients, Port
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE, SWIFT
+from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT, RABBITMQ_TLS_PORT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import (
     CLOUD_CEPH,
     COMPUTE,
     CONTROLLER,
     DATABASE_PORT,
-    MEMCACHED_PORT,
     NETWORK,
-    RABBITMQ_TLS_PORT,
     STORAGE,
     Topology,
     get_topology,

@@ -6,8 +6,8 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Secret
 from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessions
+from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
-from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale

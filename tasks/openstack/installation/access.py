@@ -10,11 +10,11 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result
 from nornir_stack.tasks.networking.uplink_settings import outside_address
-from nornir_stack.tasks.openstack.cloud import read_cloud
+from nornir_stack.tasks.openstack.api.lookups import read_cloud
 from nornir_stack.tasks.openstack.deploy import AccessInfo, access_info
-from nornir_stack.tasks.openstack.deployment.access_files import access_folder
-from nornir_stack.tasks.openstack.nova.declared import declared_instances
-from nornir_stack.tasks.openstack.nova.instance_api import read_instance
+from nornir_stack.tasks.openstack.nova.instances.declared import declared_instances
+from nornir_stack.tasks.openstack.nova.instances.instance_api import read_instance
+from nornir_stack.tasks.openstack.proxies.access_files import access_folder
 from nornir_stack.tasks.openstack.swift.s3 import find_s3_url
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.text import shorten_list

@@ -9,12 +9,12 @@ from nornir_stack import Node, Result, Run, Selector, bind, hosts, settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
-from nornir_stack.tasks.openstack.cloud import cloud_settings, skipped_cloud_blockers
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings, skipped_cloud_blockers
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
+from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, SUITE
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
-from nornir_stack.tasks.openstack.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.swift.rings import get_layout
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, SUITE
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, Topology, get_topology
 from nornir_stack.tasks.system.master_secret import RECORD, require_strong
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings, machine_of

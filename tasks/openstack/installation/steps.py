@@ -3,9 +3,10 @@
 from pathlib import Path
 
 from nornir_stack import Check, Run, bind
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
+from nornir_stack.tasks.openstack.declared.nova_settings import NovaSettings
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
-from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.installation.access import describe_access, read_access
 from nornir_stack.tasks.openstack.installation.public_address import (
     public_address_problems,
@@ -13,12 +14,11 @@ from nornir_stack.tasks.openstack.installation.public_address import (
     select_neighbours,
 )
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
-from nornir_stack.tasks.openstack.nova.declared import declared_instances
-from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import download_image
-from nornir_stack.tasks.openstack.nova.instances import deploy_instances
-from nornir_stack.tasks.openstack.nova.settings import NovaSettings
-from nornir_stack.tasks.openstack.secret_record import refuse_doubtful_new_secret
+from nornir_stack.tasks.openstack.nova.create_instances import deploy_instances
+from nornir_stack.tasks.openstack.nova.instances.declared import declared_instances
+from nornir_stack.tasks.openstack.nova.instances.images_flavors_keypairs import download_image
+from nornir_stack.tasks.openstack.security.secret_record import refuse_doubtful_new_secret
+from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE

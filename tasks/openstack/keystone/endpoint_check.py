@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from ipaddress import ip_interface
 
 from nornir_stack import RefusedError, Survey
-from nornir_stack.tasks.openstack.http_probe import ProbeResult, parse_base_url, parse_path
+from nornir_stack.tasks.openstack.api.http_probe import ProbeResult, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, CatalogService, Endpoint
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import NO_ACCOUNT, check_path, probe_url, split_path
 from nornir_stack.tasks.openstack.keystone.service_address import find_base_url, is_loopback, is_url, join_url

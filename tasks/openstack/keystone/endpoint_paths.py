@@ -2,7 +2,7 @@
 
 import re
 
-from nornir_stack.tasks.openstack.http_probe import parse_base_url, parse_path
+from nornir_stack.tasks.openstack.api.http_probe import parse_base_url, parse_path
 from nornir_stack.tasks.openstack.keystone.service_address import join_url
 
 ACCOUNT_PATH = "v1/AUTH_%(project_id)s"

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from nornir_stack import OpenStackClient, RefusedError, Run, Survey, UsageError, bind, chain, hosts
-from nornir_stack.tasks.openstack.cloud import CLOUD, describe_cloud_count
-from nornir_stack.tasks.openstack.http_probe import parse_base_url
+from nornir_stack.tasks.openstack.api.http_probe import parse_base_url
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, describe_cloud_count
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, endpoint
 from nornir_stack.tasks.openstack.keystone.catalog import catalog as read_catalog
 from nornir_stack.tasks.openstack.keystone.endpoint_check import (

@@ -22,13 +22,14 @@ from nornir_stack import (
 )
 from nornir_stack.remote_files.ini import edit_ini, get_values
 from nornir_stack.secret import trace_secrets
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.settings import Sections, Value
+from nornir_stack.tasks.openstack.config.settings import Sections
 from nornir_stack.tasks.openstack.config.values import format_values, interpolate
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.keystone.directory import require_directory
 from nornir_stack.tasks.openstack.keystone.login_form import ask_for_domain
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings, LdapDomain, TestUser
+from nornir_stack.tasks.openstack.settings import Value
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale

@@ -5,7 +5,7 @@ import json
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
-from nornir_stack.tasks.openstack.cloud import cloud_settings
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale

@@ -10,19 +10,20 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, Survey, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
-from nornir_stack.tasks.openstack.cloud import cloud_settings, read_cloud
+from nornir_stack.tasks.openstack.api.lookups import read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.defaults import with_defaults
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
+from nornir_stack.tasks.openstack.existing.network_driver import agent_driver_blockers, require_node_driver
+from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
-from nornir_stack.tasks.openstack.neutron.driver import agent_driver_blockers, require_node_driver
 from nornir_stack.tasks.openstack.neutron.ovn import join_chassis, metadata_agent, require_own_chassis
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.services import neutron
 from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
-from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import (
     COMPUTE,
     CONTROLLER,

@@ -6,10 +6,10 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, apply_with_rollback, command, read_script, settings_of, sh
 from nornir_stack.tasks.networking.devices.ovs_bridge import ovs_bridge
-from nornir_stack.tasks.openstack.cloud import cloud_settings
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
+from nornir_stack.tasks.openstack.existing.network_driver import require_node_driver
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, check_mappings
-from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.system.services import service

@@ -3,17 +3,17 @@
 from functools import partial
 
 from nornir_stack import Check, OpenStackClient, RefusedError, Run, bind, chain, hosts
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.firewall.deploy import update_firewall
+from nornir_stack.tasks.openstack.hosts.turns import take_turns
 from nornir_stack.tasks.openstack.neutron.agents import agent_status, bridge_mapping_problems, switch_agent
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.neutron.ml2_config import ml2_config
 from nornir_stack.tasks.openstack.neutron.projects import project
 from nornir_stack.tasks.openstack.neutron.provider_networks import bridges, provider_network
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
 from nornir_stack.tasks.openstack.service_probe import service_status, services_not_answering
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK
-from nornir_stack.tasks.openstack.turns import take_turns
 
 _TIMEOUT = 120.0  # seconds until Neutron's server answers and its agents report, after a restart
 

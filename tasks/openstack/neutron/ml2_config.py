@@ -6,10 +6,10 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result
 from nornir_stack.remote_files.ini import get_values
-from nornir_stack.tasks.openstack.cloud import cloud_settings
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
+from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_WORKER
 from nornir_stack.tasks.openstack.topology import controller_settings
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale

@@ -13,6 +13,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, read_script, sh
+from nornir_stack.tasks.openstack.hosts.turns import MemberUnit, start_member
 from nornir_stack.tasks.openstack.neutron.ovn import (
     AUTHORITY,
     CENTRAL_UNITS,
@@ -32,7 +33,6 @@ from nornir_stack.tasks.openstack.services.neutron import (
     ovn_certificate,
 )
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password
-from nornir_stack.tasks.openstack.turns import MemberUnit, start_member
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
 from nornir_stack.tasks.system.packages import packages
 

@@ -8,9 +8,10 @@ from typing import Any
 from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, RefusedError, Result, Secret, UsageError, parses_arguments
-from nornir_stack.tasks.openstack.cloud import cloud_settings, find_project, find_provider_network, only_one
+from nornir_stack.tasks.openstack.api.lookups import find_project, find_provider_network, only_one
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, Project
 from nornir_stack.tasks.openstack.neutron.security_rules import IngressRule, missing_rules, parse_ingress_rules
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, Project
 from nornir_stack.tasks.openstack.services.old_releases import MEMBER_ROLE
 from nornir_stack.text import did_you_mean
 

@@ -10,12 +10,13 @@ from nornir.core.task import Task
 from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError, parses_arguments
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
-from nornir_stack.tasks.openstack.cloud import cloud_settings, find_provider_network
+from nornir_stack.tasks.openstack.api.lookups import find_provider_network
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
+from nornir_stack.tasks.openstack.existing.network_driver import require_node_driver
 from nornir_stack.tasks.openstack.neutron.agents import list_physical_networks
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, check_mappings
-from nornir_stack.tasks.openstack.neutron.driver import require_node_driver
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, L3_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import SINGLE_NETWORK_OPTIONS
 from nornir_stack.tasks.openstack.topology import controller_settings

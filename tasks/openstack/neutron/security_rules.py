@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from nornir_stack.tasks.openstack.neutron.settings import Project
+from nornir_stack.tasks.openstack.declared.neutron_settings import Project
 
 _SSH_AND_ICMP: tuple[tuple[str, int | None], ...] = (("icmp", None), ("tcp", 22))  # protocol and port
 _ALL_ADDRESSES = "0.0.0.0/0"

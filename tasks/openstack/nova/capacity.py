@@ -7,7 +7,7 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, Result, Survey, read_script, sh
-from nornir_stack.tasks.openstack.nova.deregister import COMPUTE_UNITS
+from nornir_stack.tasks.openstack.nova.nodes.deregister import COMPUTE_UNITS
 from nornir_stack.tasks.openstack.topology import COMPUTE
 
 _RETURN_SECONDS = 60.0  # until nova-compute runs again after a restart

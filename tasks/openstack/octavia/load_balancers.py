@@ -17,14 +17,8 @@ from nornir_stack import (
     chain,
     parses_arguments,
 )
-from nornir_stack.tasks.openstack.cloud import (
-    CLOUD,
-    cloud_settings,
-    find_provider_network,
-    only_one,
-    project_id,
-    skipped_cloud_blockers,
-)
+from nornir_stack.tasks.openstack.api.lookups import find_provider_network, only_one, project_id
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.octavia.plan import ApiCall, LoadBalancerState, ovn_blocker, plan_calls, status_blocker
 from nornir_stack.tasks.openstack.octavia.settings import LoadBalancer, OctaviaSettings
 from nornir_stack.tasks.openstack.topology import controller_settings

@@ -7,10 +7,10 @@ from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import Secret, UsageError, settings_of
 from nornir_stack.settings import raw_settings
-from nornir_stack.tasks.openstack.cloud import CLOUD_DB, cloud_settings
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
-from nornir_stack.tasks.openstack.packstack.parameters import Parameter, answer_problem, format_value, parameters
-from nornir_stack.tasks.openstack.packstack.settings import Answer, PackstackSettings, get_controller, unsupported_settings
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB, cloud_settings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
+from nornir_stack.tasks.openstack.packstack.parameters import Answer, Parameter, answer_problem, format_value, parameters
+from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings, get_controller, unsupported_settings
 from nornir_stack.tasks.openstack.settings import OpenStackSettings, SwiftSettings
 from nornir_stack.tasks.openstack.topology import (
     COMPUTE,

@@ -3,26 +3,36 @@
 The files `lists/VERSION.tsv` have the data. The first lines of each file name its source.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Annotated
+
+from pydantic import BeforeValidator, Strict
 
 from nornir_stack import Secret, UsageError
+from nornir_stack.settings import Line
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import parse_port
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.packstack.settings import Answer
 
 LISTS = Path(__file__).parent / "lists"
 _GENERATED = "?"
 _WHOLE = re.compile(r"-?[0-9]+", re.ASCII)
 _NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?", re.ASCII)
+
+
+def _refuse_other_types(value: object) -> object:
+    if isinstance(value, bool):
+        raise ValueError(f"packstack does not read true or false. Write {'y' if value else 'n'}")  # noqa: TRY004  for pydantic
+    if isinstance(value, list):
+        raise ValueError("packstack does not read a list. Write one text, with commas between the items")  # noqa: TRY004
+    return value
+
+
+_Value = Secret | Line | Annotated[int, Strict()] | Annotated[float, Strict()]
+Answer = Annotated[_Value, BeforeValidator(_refuse_other_types)]
 
 
 @dataclass(frozen=True)

@@ -7,8 +7,8 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Survey, read_script, settings_of, sh
-from nornir_stack.tasks.openstack.cloud import cloud_settings
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
+from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.packstack.answers import VOLUME_GROUP
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings, get_controller
 from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, STORAGE, address_of

@@ -2,28 +2,16 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Annotated, ClassVar, Literal
+from typing import ClassVar, Literal
 
 from nornir.core.inventory import Host, Inventory
-from pydantic import BeforeValidator, Strict
 
-from nornir_stack import NornirStackError, Secret, UsageError, settings_of
-from nornir_stack.settings import AbsolutePath, Device, Line, SettingsProblem, Text, data_layers, join_path, raw_settings
-from nornir_stack.tasks.openstack.packstack.parameters import answer_problem
+from nornir_stack import NornirStackError, UsageError, settings_of
+from nornir_stack.settings import AbsolutePath, Device, SettingsProblem, Text, data_layers, join_path, raw_settings
+from nornir_stack.tasks.openstack.packstack.parameters import Answer, answer_problem
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, get_virtual_ips
 
-
-def _refuse_other_types(value: object) -> object:
-    if isinstance(value, bool):
-        raise ValueError(f"packstack does not read true or false. Write {'y' if value else 'n'}")  # noqa: TRY004  for pydantic
-    if isinstance(value, list):
-        raise ValueError("packstack does not read a list. Write one text, with commas between the items")  # noqa: TRY004
-    return value
-
-
-_Value = Secret | Line | Annotated[int, Strict()] | Annotated[float, Strict()]
-Answer = Annotated[_Value, BeforeValidator(_refuse_other_types)]
 Service = Literal[
     "aodh",
     "ceilometer",

@@ -1,14 +1,8 @@
 """Ceilometer: measures what instances use, and sends the values to Gnocchi. It has no API and no database."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY, keystone_login, messaging, workers
 from nornir_stack.tasks.openstack.services.service import Files, RestartRule, Service
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 CEILOMETER_CONF = "/etc/ceilometer/ceilometer.conf"
 # Reads the usage of each instance from libvirt, on compute nodes.
@@ -23,7 +17,7 @@ sinks:
 """
 
 
-def ceilometer_configuration(topology: Topology) -> Files:
+def ceilometer_configuration(topology: TopologyValues) -> Files:
     """Return the options of ceilometer.conf, which are the same on all hosts."""
     return {
         CEILOMETER_CONF: {

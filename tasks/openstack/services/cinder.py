@@ -1,11 +1,7 @@
 """Cinder: volumes, on the controller and on storage nodes."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
-from nornir_stack.tasks.openstack.services import glance
+from nornir_stack.tasks.openstack.ceph import pools
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,
     BEHIND_PROXY,
@@ -28,16 +24,13 @@ from nornir_stack.tasks.openstack.services.service import (
     Section,
     Service,
 )
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 from nornir_stack.tasks.openstack.settings import CinderSettings
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.topology import Topology
 
 CINDER_CONF = "/etc/cinder/cinder.conf"
 VOLUME_PACKAGES = ("cinder-volume", "lvm2", "tgt")
 BACKEND = "lvm"
 CEPH_BACKEND = "ceph"  # also its host, so that the volumes do not belong to one controller
-POOL = "volumes"
 BACKUP = "cinder-backup"  # a package, and its unit
 # Without cinder-backup the API accepts a backup, which then ends in `error`.
 BACKUP_POLICY = "/etc/cinder/policy.d/50-nornir-stack-backups.yaml"
@@ -60,7 +53,7 @@ _DRIVERS = {
 }
 
 
-def _common(topology: Topology, address: str) -> dict[str, Section]:
+def _common(topology: TopologyValues, address: str) -> dict[str, Section]:
     return {
         "DEFAULT": {
             "my_ip": address,
@@ -83,7 +76,7 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
     }
 
 
-def _configuration(topology: Topology) -> Files:
+def _configuration(topology: TopologyValues) -> Files:
     if own := topology.volume_nodes.get(topology.controller):
         # cinder-volume reads the same file, which must not change after the other services started.
         return volume_configuration(topology, topology.address, own)
@@ -101,7 +94,7 @@ def _in_ceph(secret: str) -> dict[str, Section]:
             "volume_driver": "cinder.volume.drivers.rbd.RBDDriver",
             "volume_backend_name": CEPH_BACKEND,
             "backend_host": CEPH_BACKEND,
-            "rbd_pool": POOL,
+            "rbd_pool": pools.VOLUMES,
             "rbd_user": "cinder",
             "rbd_ceph_conf": CEPH_CONF,
             "rbd_secret_uuid": secret,
@@ -112,13 +105,13 @@ def _in_ceph(secret: str) -> dict[str, Section]:
     }
 
 
-def _ceph_programs(topology: Topology) -> tuple[str, ...]:
+def _ceph_programs(topology: TopologyValues) -> tuple[str, ...]:
     if not topology.ceph:
         return ()
     return ("cinder-volume", BACKUP) if topology.has_backups else ("cinder-volume",)
 
 
-def volume_configuration(topology: Topology, address: str, own: CinderSettings) -> Files:
+def volume_configuration(topology: TopologyValues, address: str, own: CinderSettings) -> Files:
     """Return the options of a storage node that exports volumes by iSCSI from its own address."""
     sections = merge_sections(_common(topology, address), {"DEFAULT": {"enabled_backends": BACKEND}}, _BACKUPS_IN_SWIFT)
     sections[BACKEND] = {
@@ -135,7 +128,7 @@ def volume_configuration(topology: Topology, address: str, own: CinderSettings) 
     return {CINDER_CONF: sections}
 
 
-def _ports(topology: Topology) -> tuple[Port, ...]:
+def _ports(topology: TopologyValues) -> tuple[Port, ...]:
     if not topology.volume_nodes:  # cinder-volume depends on the package of tgt, even if the volumes are in Ceph
         return (Port("iSCSI", "3260/tcp", "controller", "controller", all_addresses=True),)
     # Storage nodes attach volumes too, for backups and copies.
@@ -162,7 +155,6 @@ CINDER = Service(
     single_units=("cinder-volume",),  # several would need a service for locks
     configuration=_configuration,
     defaults={CINDER_CONF: {"DEFAULT": {"glance_core_properties": _CORE_PROPERTIES}}},
-    ceph_pools={POOL: "profile rbd", glance.POOL: "profile rbd-read-only"},
     uwsgi=("/etc/cinder/cinder-api-uwsgi.ini",),
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("volumev3", "https://{}:8776/v3/%(project_id)s"),

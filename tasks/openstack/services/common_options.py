@@ -1,21 +1,15 @@
 """Options that the configuration files of several services have."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.openstack.services.service import Section
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.config.settings import Value
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
+from nornir_stack.tasks.openstack.settings import Value
 
 # For services that eventlet patches. Its greenlets wait for each other across uWSGI's threads. After a while calls end in
 # MessagingTimeout (Nova) or never (Neutron, seen with 8 threads: each further request hung in eventlet's hub).
 ONE_THREAD = 1
 AUTHORITY = "/etc/nornir-stack/https/ca.pem"  # the cloud's own CA
-DATABASE_AUTHORITY = "/etc/nornir-stack/https/database-ca.pem"  # a copy of the CA of Galera's members
 LOOPBACK = "127.0.0.1"
 API_GATEWAY = "127.0.0.2"  # with several controllers, Apache reaches the APIs through an HAProxy there
 # Links in answers then have the address that the client knows, also behind HTTPS (oslo.middleware, HTTPProxyToWSGI).
@@ -30,7 +24,7 @@ _HEARTBEAT_SECONDS = 15
 CACHE_RETRY_SECONDS = 2
 
 
-def keystone_login(topology: Topology, user: str) -> dict[str, Value]:
+def keystone_login(topology: TopologyValues, user: str) -> dict[str, Value]:
     """Return the options by which a service logs in to Keystone (keystoneauth)."""
     return {
         "auth_url": topology.keystone_url,
@@ -45,7 +39,7 @@ def keystone_login(topology: Topology, user: str) -> dict[str, Value]:
     }
 
 
-def authtoken(topology: Topology, user: str) -> dict[str, Value]:
+def authtoken(topology: TopologyValues, user: str) -> dict[str, Value]:
     """Return the options by which an API checks the tokens of its clients (keystonemiddleware)."""
     return {
         **keystone_login(topology, user),
@@ -55,14 +49,14 @@ def authtoken(topology: Topology, user: str) -> dict[str, Value]:
     }
 
 
-def messaging(topology: Topology) -> dict[str, Section]:
+def messaging(topology: TopologyValues) -> dict[str, Section]:
     """Return the section that makes a service use TLS and quorum queues. Classic queues have no copies."""
     quorum: Section = {"rabbit_quorum_queue": True, "rabbit_transient_quorum_queue": True}
     heartbeat: Section = {"heartbeat_timeout_threshold": _HEARTBEAT_SECONDS} if topology.is_redundant else {}
     return {"oslo_messaging_rabbit": {**quorum, **heartbeat, "ssl": True, "ssl_ca_file": AUTHORITY}}
 
 
-def notifications(topology: Topology) -> dict[str, Section]:
+def notifications(topology: TopologyValues) -> dict[str, Section]:
     """Return the section that makes a service send notifications, if the cloud has telemetry.
 
     Cinder does not send them. A security update of Debian 12 (oslo.messaging 14.0.3) removes keys from a notification's
@@ -71,7 +65,7 @@ def notifications(topology: Topology) -> dict[str, Section]:
     return {"oslo_messaging_notifications": {"driver": "messagingv2"}} if topology.telemetry else {}
 
 
-def workers(topology: Topology, *options: str) -> dict[str, Value]:
+def workers(topology: TopologyValues, *options: str) -> dict[str, Value]:
     """Return the options with the declared number of processes, or none to keep the packages' default."""
     return {} if topology.workers is None else dict.fromkeys(options, topology.workers)
 

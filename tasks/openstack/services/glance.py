@@ -1,10 +1,7 @@
 """Glance: images."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
+from nornir_stack.tasks.openstack.ceph import pools
 from nornir_stack.tasks.openstack.services.common_options import (
     BEHIND_PROXY,
     LOOPBACK,
@@ -25,12 +22,9 @@ from nornir_stack.tasks.openstack.services.service import (
     Section,
     Service,
 )
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 GLANCE_CONF = "/etc/glance/glance-api.conf"
-POOL = "images"
 FILE_BACKEND, CEPH_BACKEND = "files:file", "ceph:rbd"
 # With `show_multiple_locations`, a member could give an own image the location of another project's private image, and download
 # that. Only Nova needs to set locations, and it sends the token of a service.
@@ -46,7 +40,7 @@ _IN_CEPH: dict[str, Section] = {
     "DEFAULT": {"enabled_backends": CEPH_BACKEND, "show_image_direct_url": True, "show_multiple_locations": True},
     "glance_store": {"default_backend": "ceph"},
     "ceph": {
-        "rbd_store_pool": POOL,
+        "rbd_store_pool": pools.IMAGES,
         "rbd_store_user": "glance",
         "rbd_store_ceph_conf": CEPH_CONF,
         "rbd_thin_provisioning": True,
@@ -57,7 +51,7 @@ _IN_CEPH: dict[str, Section] = {
 }
 
 
-def _configuration(topology: Topology) -> Files:
+def _configuration(topology: TopologyValues) -> Files:
     sections: dict[str, Section] = {
         "DEFAULT": {
             **({"transport_url": topology.transport_url} if topology.telemetry else {}),
@@ -84,7 +78,6 @@ GLANCE = Service(
     packages=("glance-api",),
     units=("glance-api",),
     driver_packages=lambda topology: ("python3-rbd", "qemu-utils") if topology.ceph else (),
-    ceph_pools={POOL: "profile rbd"},
     configuration=_configuration,
     # With web-download, members could make Glance request any private address. Its filters know no networks and no redirects.
     defaults={GLANCE_CONF: {"DEFAULT": {"enabled_import_methods": "[glance-direct]"}}},

@@ -1,17 +1,11 @@
 """Gnocchi: measured values over time."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from nornir_stack.tasks.openstack.services.common_options import authtoken, workers
 from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 
-def _configuration(topology: Topology) -> Files:
+def _configuration(topology: TopologyValues) -> Files:
     return {
         "/etc/gnocchi/gnocchi.conf": {
             "api": {"auth_mode": "keystone", "enable_proxy_headers_parsing": True},

@@ -4,20 +4,14 @@ Keystone needs no purge. It deletes rows immediately and does not store Fernet t
 table of UUID tokens).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, CACHE_RETRY_SECONDS
 from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 _CONF = "/etc/keystone/keystone.conf"
 
 
-def _configuration(topology: Topology) -> Files:
+def _configuration(topology: TopologyValues) -> Files:
     return {
         _CONF: {
             "database": {"connection": topology.database_url("keystone")},

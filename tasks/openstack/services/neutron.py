@@ -3,10 +3,7 @@
 Neutron needs no purge: it deletes rows immediately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,
@@ -29,11 +26,9 @@ from nornir_stack.tasks.openstack.services.service import (
     Section,
     Service,
 )
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
+from nornir_stack.tasks.openstack.settings import Value
 from nornir_stack.text import url_host
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.config.settings import Value
-    from nornir_stack.tasks.openstack.topology import Topology
 
 NEUTRON_CONF, ML2_CONF = "/etc/neutron/neutron.conf", "/etc/neutron/plugins/ml2/ml2_conf.ini"
 OVS_AGENT, L3_AGENT, DHCP_AGENT = "neutron-openvswitch-agent", "neutron-l3-agent", "neutron-dhcp-agent"
@@ -104,7 +99,7 @@ def ovn_certificate(user: str) -> str:
     return f"{OVN_FOLDER}/{user}.pem"
 
 
-def ovn_connections(topology: Topology, user: str) -> dict[str, Section]:
+def ovn_connections(topology: TopologyValues, user: str) -> dict[str, Section]:
     """Return the section by which a service on the controller reaches OVN's databases."""
     options: dict[str, Value] = {}
     for database, port in CONTROLLER_PORTS.items():
@@ -119,7 +114,7 @@ def ovn_remote(addresses: Sequence[str], port: int) -> str:
     return ",".join(f"ssl:{url_host(address)}:{port}" for address in addresses)
 
 
-def ovn_probe(topology: Topology) -> int:
+def ovn_probe(topology: TopologyValues) -> int:
     """Return the milliseconds after which a client probes a silent database of OVN. After as many again it gives that member up.
 
     A gateway cannot take over a router while it waits for a dead member. A client that is only busy finds the answer when it
@@ -128,16 +123,16 @@ def ovn_probe(topology: Topology) -> int:
     return 2000 if topology.is_redundant else 60000
 
 
-def ovn_probe_option(topology: Topology) -> Section:
+def ovn_probe_option(topology: TopologyValues) -> Section:
     """Return that interval as an option of Neutron, unless it is Neutron's default."""
     return {"ovsdb_probe_interval": ovn_probe(topology)} if topology.is_redundant else {}
 
 
-def _driver_programs(topology: Topology) -> tuple[str, ...]:
+def _driver_programs(topology: TopologyValues) -> tuple[str, ...]:
     return (OVN_WORKER,) if topology.network_driver == "ovn" else ()
 
 
-def _configuration(topology: Topology) -> Files:
+def _configuration(topology: TopologyValues) -> Files:
     ml2 = _ML2[topology.network_driver]
     if topology.network_driver == "ovn":
         # Unless OVN owns the names of instances, it passes their IPv6 queries on. A name server that is down then hides them.
@@ -173,7 +168,7 @@ def _configuration(topology: Topology) -> Files:
     }
 
 
-def metadata_options(topology: Topology) -> Section:
+def metadata_options(topology: TopologyValues) -> Section:
     """Return the options by which an agent passes the requests of instances to Nova's metadata service."""
     return {
         "nova_metadata_host": topology.internal_host,
@@ -183,7 +178,7 @@ def metadata_options(topology: Topology) -> Section:
     }
 
 
-def agent_configuration(topology: Topology, address: str, *, kernel: bool, network: bool, controller: bool) -> Files:
+def agent_configuration(topology: TopologyValues, address: str, *, kernel: bool, network: bool, controller: bool) -> Files:
     """Return the options of a host with Neutron's agents.
 
     Args:
@@ -223,7 +218,7 @@ def agent_configuration(topology: Topology, address: str, *, kernel: bool, netwo
     return files
 
 
-def _ports(topology: Topology) -> tuple[Port, ...]:
+def _ports(topology: TopologyValues) -> tuple[Port, ...]:
     if topology.network_driver != "ovn":
         return (Port("VXLAN tunnels", "4789/udp", "nodes", "nodes", all_addresses=True),)
     return (

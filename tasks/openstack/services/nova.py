@@ -1,13 +1,8 @@
 """Nova: instances, on the controller and on compute nodes, and their SPICE consoles."""
 
-from __future__ import annotations
-
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
-
 from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
 from nornir_stack.tasks.ceph.settings import FULL
-from nornir_stack.tasks.openstack.services import glance
+from nornir_stack.tasks.openstack.ceph import pools
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,
     BEHIND_PROXY,
@@ -32,21 +27,16 @@ from nornir_stack.tasks.openstack.services.service import (
     Section,
     Service,
 )
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.config.settings import Value
-    from nornir_stack.tasks.openstack.topology import CephStorage, Topology
+from nornir_stack.tasks.openstack.services.topology_values import CephStorage, ConsoleProxy, TopologyValues
+from nornir_stack.tasks.openstack.settings import Value
 
 NOVA_CONF, COMPUTE_CONF = "/etc/nova/nova.conf", "/etc/nova/nova-compute.conf"
 COMPUTE_ID = "/var/lib/nova/compute_id"  # a known node does not start without it
-POOL = "vms"
 RESUME = "resume_guests_state_on_host_boot"
-CONSOLE_PORT, CONSOLE_PAGE = 6082, "/spice_auto.html"
 # `live_migration_scheme = ssh` would log in as root.
 _MIGRATION_URI = "qemu+ssh://nova@%s/system"
 METADATA_PORT = 8775
 MIGRATION_PORT = 8022  # of the second sshd, as in Kolla Ansible
-CONSOLE_PATH = "console"  # of the proxy behind Apache
 # Until then the scheduler still chooses a dead node. A node reports every 10 s, so it may miss one report. Nova's default is 60.
 _DOWN_SECONDS = 25
 # For up to three minutes, Neutron still leaves a third of OVN's events to a dead controller (neutron/common/ovn/constants.py,
@@ -66,30 +56,6 @@ _UNKNOWN_TABLES = (
     " instance_type_projects instance_types inventories key_pairs networks provider_fw_rules resource_provider_aggregates"
     " resource_providers security_group_default_rules snapshot_id_mappings snapshots volume_id_mappings"
 )
-
-
-@dataclass(frozen=True)
-class ConsoleProxy:
-    """The SPICE proxy of the cloud. `certificate` and `key` are files on its host. Without them the proxy uses plain HTTP."""
-
-    address: str
-    certificate: str | None = None
-    key: str | None = None
-    keymap: str | None = None
-    dns_name: str | None = None  # in the URL, instead of the address
-    behind_https: bool = False  # users reach the proxy through Apache
-
-    @property
-    def scheme(self) -> str:
-        """The protocol of the proxy itself."""
-        return "https" if self.certificate else "http"
-
-    @property
-    def url(self) -> str:
-        """The URL of the page for users."""
-        if self.behind_https:
-            return f"https://{self.dns_name or self.address}/{CONSOLE_PATH}{CONSOLE_PAGE}"
-        return f"{self.scheme}://{self.dns_name or self.address}:{CONSOLE_PORT}{CONSOLE_PAGE}"
 
 
 def console_options(proxy: ConsoleProxy, address: str) -> dict[str, Section]:
@@ -113,7 +79,7 @@ def proxy_tls(proxy: ConsoleProxy) -> dict[str, Section]:
     return {"DEFAULT": {"cert": proxy.certificate, "key": proxy.key, "ssl_only": ssl_only}}
 
 
-def _common(topology: Topology, address: str) -> dict[str, Section]:
+def _common(topology: TopologyValues, address: str) -> dict[str, Section]:
     volumes: Section = {
         **keystone_login(topology, "nova"),  # for work that no user has requested, such as a start after a power cut
         "region_name": None,
@@ -136,7 +102,7 @@ def _common(topology: Topology, address: str) -> dict[str, Section]:
     }
 
 
-def _configuration(topology: Topology) -> Files:
+def _configuration(topology: TopologyValues) -> Files:
     api: dict[str, Section] = {
         "DEFAULT": {"allow_resize_to_same_host": True},
         "neutron": {"service_metadata_proxy": True, "metadata_proxy_shared_secret": topology.password("metadata")},
@@ -157,7 +123,7 @@ def _configuration(topology: Topology) -> Files:
 
 
 def compute_configuration(
-    topology: Topology, address: str, *, reserved_memory: int = 0, resume: bool = False, migration: bool = False
+    topology: TopologyValues, address: str, *, reserved_memory: int = 0, resume: bool = False, migration: bool = False
 ) -> Files:
     """Return the options of a compute node.
 
@@ -201,7 +167,7 @@ def _disks_in_ceph(ceph: CephStorage) -> dict[str, Section]:
         "DEFAULT": {"disk_allocation_ratio": f"{ratio:.4f}"},
         "libvirt": {
             "images_type": "rbd",
-            "images_rbd_pool": POOL,
+            "images_rbd_pool": pools.INSTANCES,
             "images_rbd_ceph_conf": CEPH_CONF,
             "rbd_user": "nova",
             "rbd_secret_uuid": ceph.secrets["nova"],
@@ -210,7 +176,7 @@ def _disks_in_ceph(ceph: CephStorage) -> dict[str, Section]:
     }
 
 
-def _ports(topology: Topology) -> tuple[Port, ...]:
+def _ports(topology: TopologyValues) -> tuple[Port, ...]:
     ports = [
         Port("metadata", f"{METADATA_PORT}/tcp", "controller", "nodes"),
         # libvirt gives each instance the first free port from 5900 on. SPICE has no password, and the proxy cannot use TLS to it.
@@ -253,7 +219,6 @@ NOVA = Service(
     packages=("nova-api", "nova-conductor", "nova-scheduler", "nova-consoleproxy"),
     units=("nova-api", "nova-api-metadata", "nova-conductor", "nova-scheduler", "nova-spicehtml5proxy"),
     configuration=_configuration,
-    ceph_pools={POOL: "profile rbd", glance.POOL: "profile rbd"},  # a snapshot of an instance becomes an image
     uwsgi=("/etc/nova/nova-api-uwsgi.ini", "/etc/nova/nova-api-metadata-uwsgi.ini"),
     threads=ONE_THREAD,
     catalog_entry=CatalogEntry("compute", "https://{}:8774/v2.1"),

@@ -4,10 +4,6 @@ With the driver `ovn`, OVN balances the connections. With `fake`, load balancers
 instance (amphora) for them.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, authtoken, keystone_login, messaging, workers
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.services.service import (
@@ -19,16 +15,14 @@ from nornir_stack.tasks.openstack.services.service import (
     Section,
     Service,
 )
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 CERTIFICATES = "/etc/octavia/certs"
 _UNITS = ("octavia-api", "octavia-worker", "octavia-health-manager", "octavia-housekeeping", "octavia-driver-agent")
 OVN_PACKAGES = ("octavia-driver-agent", "python3-ovn-octavia-provider")
 
 
-def _configuration(topology: Topology) -> Files:
+def _configuration(topology: TopologyValues) -> Files:
     return {
         "/etc/octavia/octavia.conf": {
             "DEFAULT": {"transport_url": topology.transport_url},
@@ -43,7 +37,7 @@ def _configuration(topology: Topology) -> Files:
     }
 
 
-def _ovn_driver(topology: Topology) -> dict[str, Section]:
+def _ovn_driver(topology: TopologyValues) -> dict[str, Section]:
     return {
         "api_settings": {"enabled_provider_drivers": "ovn:OVN", "default_provider_driver": "ovn"},
         "driver_agent": {"enabled_provider_agents": "ovn"},
@@ -56,7 +50,7 @@ def _ovn_driver(topology: Topology) -> dict[str, Section]:
     }
 
 
-def _fake_driver(topology: Topology) -> dict[str, Section]:
+def _fake_driver(topology: TopologyValues) -> dict[str, Section]:
     return {
         "api_settings": {"enabled_provider_drivers": "amphora:amphora", "default_provider_driver": "amphora"},
         "neutron": {"endpoint_type": "internalURL"},

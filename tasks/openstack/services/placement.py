@@ -1,17 +1,11 @@
 """Placement: which compute node has which free resources."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, authtoken
 from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 
-def _configuration(topology: Topology) -> Files:
+def _configuration(topology: TopologyValues) -> Files:
     return {
         "/etc/placement/placement.conf": {
             "api": {"auth_strategy": "keystone"},

@@ -1,18 +1,14 @@
 """What is known about an OpenStack service: one `Service` in each module of this folder."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.config.settings import Value
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
+from nornir_stack.tasks.openstack.settings import Value
 
-
-Section = Mapping[str, "Value"]
+Section = Mapping[str, Value]
 Files = dict[str, dict[str, Section]]  # path to section to option
 
 
@@ -171,7 +167,6 @@ class Service:
         configuration: Returns the options that the controller's files must have. Other options stay as they are.
         defaults: Options that the files get only if they do not set them yet.
         own_files: Path to content of files that the packages do not have, or that are replaced as a whole.
-        ceph_pools: The pools of Ceph that the service uses, each with the profile of its user there.
         uwsgi: The uWSGI file of each API.
         threads: Threads of each uWSGI process.
         catalog_entry: The entry in Keystone's catalog.
@@ -187,21 +182,20 @@ class Service:
 
     name: str
     restart_rules: tuple[RestartRule, ...]
-    needed: Callable[[Topology], bool] = lambda _: False
+    needed: Callable[[TopologyValues], bool] = lambda _: False
     is_redundant: bool = True
     packages: tuple[str, ...] = ()
     units: tuple[str, ...] = ()
-    driver_packages: Callable[[Topology], tuple[str, ...]] = lambda _: ()
-    driver_units: Callable[[Topology], tuple[str, ...]] = lambda _: ()
+    driver_packages: Callable[[TopologyValues], tuple[str, ...]] = lambda _: ()
+    driver_units: Callable[[TopologyValues], tuple[str, ...]] = lambda _: ()
     single_units: tuple[str, ...] = ()
-    configuration: Callable[[Topology], Files] | None = None
+    configuration: Callable[[TopologyValues], Files] | None = None
     defaults: Files = field(default_factory=dict)
     own_files: Mapping[str, str] = field(default_factory=dict)
-    ceph_pools: Mapping[str, str] = field(default_factory=dict)
     uwsgi: tuple[str, ...] = ()
     threads: int = 8
     catalog_entry: CatalogEntry | None = None
-    ports: Callable[[Topology], tuple[Port, ...]] = lambda _: ()
+    ports: Callable[[TopologyValues], tuple[Port, ...]] = lambda _: ()
     private_files: tuple[str, ...] = ()
     files_owner: str = "root"
     databases: tuple[Database, ...] = ()

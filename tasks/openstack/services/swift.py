@@ -1,13 +1,7 @@
 """Swift: object storage, on storage nodes. The task `storage_node` installs it."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from nornir_stack.tasks.openstack.services.service import CatalogEntry, Port, RestartRule, Service
-
-if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.topology import Topology
+from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 # Clients of S3 sign the path of each request. So Apache must not change the path, and Swift has its own port.
 OBJECT_STORE = CatalogEntry("object-store", "https://{}:8080/v1/AUTH_%(project_id)s", https_port=8443)
@@ -29,7 +23,7 @@ def _rule(files: tuple[str, ...], *servers: str) -> RestartRule:
     return RestartRule(files, units, tuple(f"openstack-{unit}" for unit in units))
 
 
-def _ports(_: Topology) -> tuple[Port, ...]:
+def _ports(_: TopologyValues) -> tuple[Port, ...]:
     return (
         Port("swift", f"{OBJECT_STORE.port}/tcp", "storage", "private"),
         Port("Swift's back end", "6200-6202/tcp", "storage", "storage"),  # it asks for no token

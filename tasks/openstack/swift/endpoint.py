@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from nornir_stack import BoundTask, Check, OpenStackClient, RefusedError, Run, Survey, bind, chain, hosts
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog
 from nornir_stack.tasks.openstack.keystone.catalog import catalog as read_catalog
 from nornir_stack.tasks.openstack.keystone.endpoint_check import endpoint_urls

@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Secret, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import syntax_problems
-from nornir_stack.tasks.openstack.http_probe import probe_service
+from nornir_stack.tasks.openstack.api.http_probe import probe_service
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import probe_url
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config

@@ -22,8 +22,8 @@ from nornir_stack import (
     hosts,
     parses_arguments,
 )
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.http_probe import parse_base_url
+from nornir_stack.tasks.openstack.api.http_probe import parse_base_url
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.keystone.catalog import catalog
 from nornir_stack.tasks.openstack.keystone.endpoints import single_cloud
 from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies, probe_keystone

@@ -8,15 +8,14 @@ from nornir_stack import Node, RefusedError, Result, read_script, settings_of, s
 from nornir_stack.remote_files.ini import parse_ini
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.defaults import with_defaults
-from nornir_stack.tasks.openstack.config.settings import Value
+from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.services.swift import SWIFT
-from nornir_stack.tasks.openstack.settings import SwiftSettings
+from nornir_stack.tasks.openstack.settings import SwiftSettings, Value
 from nornir_stack.tasks.openstack.swift import proxy_config
 from nornir_stack.tasks.openstack.swift.proxy import GROUP, PROXY_CONF, write_proxy_config
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_rings, ring_status
-from nornir_stack.tasks.openstack.systems import require_debian_13
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system import text_files
 from nornir_stack.tasks.system.packages import packages

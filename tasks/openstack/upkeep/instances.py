@@ -7,17 +7,17 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node
-from nornir_stack.tasks.openstack.nova.node_rules import drain_blockers, require_compute_nodes
-from nornir_stack.tasks.openstack.nova.node_status import (
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
+from nornir_stack.tasks.openstack.nova.manage_nodes import drain_node
+from nornir_stack.tasks.openstack.nova.nodes.migrate import disable_node, enable_node
+from nornir_stack.tasks.openstack.nova.nodes.node_rules import drain_blockers, require_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_status import (
     ComputeNode,
     ComputeNodes,
     NodeInstance,
     join_names,
     list_compute_nodes,
 )
-from nornir_stack.tasks.openstack.nova.nodes import drain_node
 from nornir_stack.text import join_words
 
 # An instance with one of these has no process that a reboot would end.

@@ -5,19 +5,19 @@ from collections.abc import Collection
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Secret, bind, hosts
-from nornir_stack.tasks.openstack.cloud import skipped_cloud_blockers
+from nornir_stack.tasks.openstack.declared.cloud_host import skipped_cloud_blockers
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
-from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
+from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems
 from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys, share_newest_keys
-from nornir_stack.tasks.openstack.secret_record import record_secret, require_same_secret
-from nornir_stack.tasks.openstack.shape import refuse_other_shape
+from nornir_stack.tasks.openstack.security.secret_record import record_secret, require_same_secret
+from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.swift.proxy import UNITS as PROXY_UNITS
 from nornir_stack.tasks.openstack.swift.proxy_config import get_filter
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS, require_systems
 from nornir_stack.tasks.openstack.topology import CONTROLLER, Topology, cloud_secret, get_topology
 from nornir_stack.tasks.system.services import restart_unit
 

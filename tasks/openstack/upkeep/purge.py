@@ -8,7 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, Survey, UsageError, bind, hosts, sh
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
-from nornir_stack.tasks.openstack.cloud import CLOUD_DB
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Purge
 from nornir_stack.tasks.openstack.topology import CONTROLLER

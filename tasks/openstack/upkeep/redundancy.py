@@ -14,13 +14,12 @@ from nornir_stack.tasks.ceph.settings import count_copies
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
-from nornir_stack.tasks.openstack.cloud import CLOUD_DB
-from nornir_stack.tasks.openstack.clusters import cloud_clusters
-from nornir_stack.tasks.openstack.deployment.api_proxy import PROXY_UNIT
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import has_critical_queue, rabbitmq_state
+from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby, ovn_state
+from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT
+from nornir_stack.tasks.openstack.rabbitmq.cluster import has_critical_queue, rabbitmq_state
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.service import CatalogEntry
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
@@ -37,6 +36,7 @@ from nornir_stack.tasks.openstack.topology import (
     local_topology,
 )
 from nornir_stack.tasks.openstack.upkeep.cloud_parts import Part, part_problems
+from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
 from nornir_stack.tasks.system.services import list_running
 from nornir_stack.tasks.vm.settings import machine_of
 from nornir_stack.text import join_words

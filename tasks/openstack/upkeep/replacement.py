@@ -4,12 +4,12 @@ from dataclasses import dataclass
 from functools import partial
 
 from nornir_stack import Check, Run, UsageError, bind, hosts
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.nova.identity import describe_stranded, restore_identity, was_reinstalled
-from nornir_stack.tasks.openstack.nova.node_rules import enable_blockers, require_compute_nodes
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, join_names, list_compute_nodes
-from nornir_stack.tasks.openstack.nova.nodes import add_node
-from nornir_stack.tasks.openstack.systems import read_system
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
+from nornir_stack.tasks.openstack.hosts.systems import read_system
+from nornir_stack.tasks.openstack.nova.manage_nodes import add_node
+from nornir_stack.tasks.openstack.nova.nodes.identity import describe_stranded, restore_identity, was_reinstalled
+from nornir_stack.tasks.openstack.nova.nodes.node_rules import enable_blockers, require_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, join_names, list_compute_nodes
 from nornir_stack.tasks.openstack.upkeep.instances import instance_problems, reboot_failed_instances
 from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines, require_machine
 

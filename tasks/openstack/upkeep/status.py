@@ -8,7 +8,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Selector, Survey, bind, hosts
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.installation.public_address import (
     public_address_problems,
@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.installation.public_address import (
     select_neighbours,
 )
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
 from nornir_stack.tasks.openstack.upkeep.cloud_parts import describe_cloud, format_parts
 from nornir_stack.tasks.openstack.upkeep.redundancy import (

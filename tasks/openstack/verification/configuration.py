@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.openstack.nova.settings import GlanceImage
+from nornir_stack.tasks.openstack.declared.nova_settings import GlanceImage
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, PublicNetwork
 
 type Sections = dict[str, Mapping[str, object]]

@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import urljoin
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.openstack.cloud import find_image
+from nornir_stack.tasks.openstack.api.lookups import find_image
 
 _TYPES = ("identity", "image", "network", "object-store", "block-storage", "compute")
 _BOOT_PROPERTIES = ("kernel_id", "ramdisk_id", "os_command_line", "os_shutdown_timeout")

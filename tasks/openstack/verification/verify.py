@@ -25,11 +25,11 @@ from nornir_stack import (
     bind,
     chain,
 )
-from nornir_stack.tasks.openstack.certificates import cloud_authority
-from nornir_stack.tasks.openstack.cloud import CLOUD, cloud_settings, skipped_cloud_blockers
-from nornir_stack.tasks.openstack.nova.node_rules import require_compute_nodes
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
-from nornir_stack.tasks.openstack.nova.settings import GlanceImage, NovaSettings
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
+from nornir_stack.tasks.openstack.declared.nova_settings import GlanceImage, NovaSettings
+from nornir_stack.tasks.openstack.nova.nodes.node_rules import require_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.security.certificates import cloud_authority
 from nornir_stack.tasks.openstack.topology import has_library_certificate
 from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.configuration import NEEDED_ADDRESSES, PREFIX, usable_network

@@ -7,8 +7,8 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.openstack.cloud import CLOUD_DB
-from nornir_stack.tasks.openstack.secret_record import RESTORE_MARKER
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
+from nornir_stack.tasks.openstack.security.secret_record import RESTORE_MARKER
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, parse_record
 from nornir_stack.tasks.system.master_secret import RECORD

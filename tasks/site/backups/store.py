@@ -25,8 +25,8 @@ from nornir_stack import (
     read_script,
     sh,
 )
-from nornir_stack.tasks.openstack.cloud import CLOUD, CLOUD_DB, cloud_settings
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB, cloud_settings
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, cloud_secret
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, StoreContents, parse_backups, parse_manifest
 from nornir_stack.tasks.site.settings import BackupSettings

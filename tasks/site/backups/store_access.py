@@ -11,7 +11,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Secret, Selector, bind, hosts, sh
 from nornir_stack.tasks.galera.backups.observe import product_blockers
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import READ_CONTENTS, SSH_CONFIG, SSH_FOLDER, get_store, read_from

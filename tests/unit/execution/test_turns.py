@@ -58,7 +58,7 @@ NO_TURN = {
     "networking.services.commands_for": "The task has the decorator interrupts_host.",
     "networking.services.restore_commands": "As above.",
     "openstack.ceilometer.mongodb_compact.stop_writers": "All writers must stop before the database is compacted.",
-    "openstack.deployment.ovn_sync.forget_old_databases": "The controller is lost, so the agent cannot answer anyway.",
+    "openstack.neutron.ovn_sync.forget_old_databases": "The controller is lost, so the agent cannot answer anyway.",
 }
 
 

@@ -25,7 +25,7 @@ from nornir_stack.selection.selectors import parse_selection
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.config.values import format_values
-from nornir_stack.tasks.openstack.nova.settings import Flavor
+from nornir_stack.tasks.openstack.declared.nova_settings import Flavor
 from nornir_stack.tasks.system.settings import System
 from nornir_stack.tasks.system.swap import swap_file
 from nornir_stack.validation import validate

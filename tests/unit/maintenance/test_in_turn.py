@@ -27,10 +27,10 @@ from nornir_stack.tasks.maintenance.patching.steps import patch_host
 from nornir_stack.tasks.maintenance.power import shutdown
 from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.maintenance.stop_machine import stop_machine
-from nornir_stack.tasks.openstack.clusters import cloud_clusters
-from nornir_stack.tasks.openstack.nova.migrate import disable_node, enable_node
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
-from nornir_stack.tasks.openstack.nova.nodes import drain_node
+from nornir_stack.tasks.openstack.nova.manage_nodes import drain_node
+from nornir_stack.tasks.openstack.nova.nodes.migrate import disable_node, enable_node
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
+from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.upkeep.instances import start_instances, stop_instances
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines
 from nornir_stack.tasks.vm.hypervisor.guests import LIST_VMS

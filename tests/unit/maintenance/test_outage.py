@@ -23,7 +23,7 @@ from nornir_stack.tasks.maintenance.outage.plan import quorum_blockers
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.vm.hypervisor.guests import LIST_VMS
 from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet

@@ -10,7 +10,7 @@ from nornir_stack import Node, Secret
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_AT_BOOT, DRAIN_FLAG
 from nornir_stack.tasks.maintenance.patch import patch, refresh_lists
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, plain_changes, stand_in

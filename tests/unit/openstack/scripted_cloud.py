@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 from nornir_stack import Secret
 from nornir_stack.connections.openstack import get_openstack
-from nornir_stack.tasks.openstack.http_probe import ProbeResult, http_get
+from nornir_stack.tasks.openstack.api.http_probe import ProbeResult, http_get
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import stand_in
 from tests.unit.openstack.cloud_hosts import VIRTUAL_IP_STATE, add_virtual_ips
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from nornir_stack import Node
     from nornir_stack.commands import Command
-    from nornir_stack.tasks.openstack.http_probe import BaseUrl
+    from nornir_stack.tasks.openstack.api.http_probe import BaseUrl
     from tests.unit.scripted import Script
 
 ADDRESSES = {"ctl": "10.0.0.5", "st1": "10.0.0.6", "st2": "10.0.0.7", "n1": "10.0.0.8", "ctl2": "10.0.0.9"}

@@ -14,8 +14,9 @@ import nornir_stack
 from nornir_stack import Chain, MemberState, Node, Result, Secret, Stage, hosts
 from nornir_stack.execution import checks as engine_checks
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
-from nornir_stack.tasks.openstack import certificates, renew_certificates
-from nornir_stack.tasks.openstack.deployment import https
+from nornir_stack.tasks.openstack import renew_certificates
+from nornir_stack.tasks.openstack.proxies import https
+from nornir_stack.tasks.openstack.security import certificates
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system import authority
 from nornir_stack.tasks.system.master_secret import RECORD

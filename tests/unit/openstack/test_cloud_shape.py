@@ -13,15 +13,8 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Chain, MemberState, Run, Stage, UsageError, bind, chain, hosts
-from nornir_stack.tasks.openstack.deployment import api_proxy, https
-from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
-from nornir_stack.tasks.openstack.deployment.rabbitmq_cluster import (
-    bootstrap_rabbitmq,
-    forget_rabbitmq_member,
-    prepare_rabbitmq,
-    with_erlang_options,
-)
-from nornir_stack.tasks.openstack.deployment.register import service_entries
+from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
+from nornir_stack.tasks.openstack.keystone.register import service_entries
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import (
     bootstrap_ovn,
     forget_ovn_member,
@@ -29,8 +22,16 @@ from nornir_stack.tasks.openstack.neutron.ovn_cluster import (
     parse_ovn,
     prepare_ovn,
 )
+from nornir_stack.tasks.openstack.proxies import haproxy as api_proxy
+from nornir_stack.tasks.openstack.proxies import https
+from nornir_stack.tasks.openstack.rabbitmq.cluster import (
+    bootstrap_rabbitmq,
+    forget_rabbitmq_member,
+    prepare_rabbitmq,
+    with_erlang_options,
+)
+from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.services import glance, nova
-from nornir_stack.tasks.openstack.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.tasks.system.master_secret import next_secret

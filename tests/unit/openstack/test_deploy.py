@@ -14,7 +14,7 @@ import pytest
 from nornir_stack import Chain, Node, RefusedError, Secret, Stage, Status, hosts
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import NAME_FILE
 from nornir_stack.tasks.openstack.deploy import deploy
-from nornir_stack.tasks.openstack.deployment import https
+from nornir_stack.tasks.openstack.proxies import https
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF
 from nornir_stack.tasks.openstack.swift.rings import _CREATE_RING, _READ_RINGS, SERVERS
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members

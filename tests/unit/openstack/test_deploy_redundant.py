@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Chain, ConnectError, Node, RefusedError, Run, Stage, TimedOutError, chain, hosts
-from nornir_stack.tasks.openstack import http_probe
-from nornir_stack.tasks.openstack.deployment import keepalive
+from nornir_stack.tasks.openstack.api import http_probe
 from nornir_stack.tasks.openstack.keystone.fernet_keys import FernetKeys
+from nornir_stack.tasks.openstack.mariadb import keepalive
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
 from nornir_stack.tasks.system.http_probe import HttpAnswer

@@ -13,10 +13,10 @@ from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import role
-from nornir_stack.tasks.openstack.cloud import find_image, find_provider_network, project_id
-from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import compute_sha256, image
-from nornir_stack.tasks.openstack.nova.instance_api import find_network, list_volumes, read_instance
-from nornir_stack.tasks.openstack.nova.settings import Instance
+from nornir_stack.tasks.openstack.api.lookups import find_image, find_provider_network, project_id
+from nornir_stack.tasks.openstack.declared.nova_settings import Instance
+from nornir_stack.tasks.openstack.nova.instances.images_flavors_keypairs import compute_sha256, image
+from nornir_stack.tasks.openstack.nova.instances.instance_api import find_network, list_volumes, read_instance
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:

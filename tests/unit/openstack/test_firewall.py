@@ -12,7 +12,7 @@ from nornir_stack import Chain, Run, Secret, chain, hosts
 from nornir_stack.inventory import load
 from nornir_stack.rollback import scripts
 from nornir_stack.tasks.openstack import deploy_firewall
-from nornir_stack.tasks.openstack.cloud import CLOUD
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.firewall.deploy import (
     _UNIT_FILE,
     _UNIT_LINK,

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from nornir_stack.tasks.openstack.http_probe import BaseUrl, identify_service, parse_base_url, parse_path
+from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, identify_service, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.swift.proxy import enabled_unit
 from nornir_stack.tasks.system.restart_if_stale import started_before_change
 

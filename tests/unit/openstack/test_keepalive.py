@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from nornir_stack.tasks.openstack.deployment.keepalive import KEEPALIVE
+from nornir_stack.tasks.openstack.mariadb.keepalive import KEEPALIVE
 
 # In repair mode a socket closes without a packet. Then the kernel does not know the connection, like the next owner of a virtual IP.
 SILENT_DEATH = """

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.openstack.deployment import node_packages
+from nornir_stack.tasks.openstack.service_setup import node_packages
 
 
 @pytest.mark.parametrize("refusal", [None, RefusedError("n2: this host belongs to another OVN installation")])

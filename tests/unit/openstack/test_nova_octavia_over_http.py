@@ -12,10 +12,10 @@ from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import role
 from nornir_stack.tasks.openstack.neutron import projects
-from nornir_stack.tasks.openstack.nova.deregister import deregister_node
-from nornir_stack.tasks.openstack.nova.migrate import clear_forced_down, enable_node, evacuate_instances
-from nornir_stack.tasks.openstack.nova.node_rules import EvacuationApproval
-from nornir_stack.tasks.openstack.nova.nodes import drain_node
+from nornir_stack.tasks.openstack.nova.manage_nodes import drain_node
+from nornir_stack.tasks.openstack.nova.nodes.deregister import deregister_node
+from nornir_stack.tasks.openstack.nova.nodes.migrate import clear_forced_down, enable_node, evacuate_instances
+from nornir_stack.tasks.openstack.nova.nodes.node_rules import EvacuationApproval
 from nornir_stack.tasks.openstack.octavia.load_balancers import deploy_load_balancers, load_balancer
 from tests.unit.fleets import fleet
 from tests.unit.openstack.pretend_cloud import NEEDS, Pretend, number

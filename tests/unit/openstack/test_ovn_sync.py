@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Chain, Node, Stage, hosts
-from nornir_stack.tasks.openstack.deployment import ovn_sync
+from nornir_stack.tasks.openstack.neutron import ovn_sync
 from nornir_stack.tasks.openstack.topology import get_topology
 from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import Reply

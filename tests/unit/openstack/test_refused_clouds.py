@@ -14,9 +14,9 @@ from nornir_stack.tasks.openstack.neutron.agents import Agent, agent_problems, n
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.neutron.ml2_config import ml2_config
 from nornir_stack.tasks.openstack.neutron.provider_networks import bridges
-from nornir_stack.tasks.openstack.nova.compute_node import compute_node
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, list_compute_nodes
-from nornir_stack.tasks.openstack.secret_record import record_secret
+from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.security.secret_record import record_secret
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_CONTROLLER, OVS_AGENT
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
 from tests.unit.cli.clouds import init_cloud

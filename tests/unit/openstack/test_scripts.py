@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.openstack.deployment import first_start
 from nornir_stack.tasks.openstack.packstack import run
+from nornir_stack.tasks.openstack.service_setup import first_start
 from tests.unit.script_shell import Shell
 
 if TYPE_CHECKING:

@@ -12,10 +12,15 @@ import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
 from nornir_stack.tasks.ceph.parts.identity import derive_key, derive_uuid
 from nornir_stack.tasks.openstack.deploy import deploy
-from nornir_stack.tasks.openstack.deployment.existing_cloud import inspect_controller
+from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
-from nornir_stack.tasks.openstack.secret_record import RESTORE_MARKER, check_secret, record_secret, refuse_doubtful_new_secret
-from nornir_stack.tasks.openstack.shape import PROXY_CONFIG
+from nornir_stack.tasks.openstack.security.secret_record import (
+    RESTORE_MARKER,
+    check_secret,
+    record_secret,
+    refuse_doubtful_new_secret,
+)
+from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site import change_secret

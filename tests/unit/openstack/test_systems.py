@@ -9,14 +9,14 @@ import pytest
 from nornir_stack import Chain, Node, Secret, bind, hosts
 from nornir_stack.tasks.openstack.cinder.volume_node import volume_node
 from nornir_stack.tasks.openstack.deploy import deploy
-from nornir_stack.tasks.openstack.deployment.service import deploy_service
 from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.neutron.agents import network_node
-from nornir_stack.tasks.openstack.nova import nodes
-from nornir_stack.tasks.openstack.nova.compute_node import compute_node
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.nova import manage_nodes as nodes
+from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, list_compute_nodes
+from nornir_stack.tasks.openstack.service_setup.service import deploy_service
 from nornir_stack.tasks.openstack.swift.storage import storage_node
-from nornir_stack.tasks.openstack.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.site.deploy_cloud import deploy_cloud
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in

@@ -11,12 +11,12 @@ from nornir_stack.errors import UsageError
 from nornir_stack.reports.survey import Survey
 from nornir_stack.secret import Secret
 from nornir_stack.settings import settings_of
-from nornir_stack.tasks.openstack.databases import alembic_heads
 from nornir_stack.tasks.openstack.deploy import login_page_problems
-from nornir_stack.tasks.openstack.deployment.first_start import missing_resource_types
-from nornir_stack.tasks.openstack.deployment.register import service_entries
+from nornir_stack.tasks.openstack.keystone.register import service_entries
+from nornir_stack.tasks.openstack.mariadb.databases import alembic_heads
 from nornir_stack.tasks.openstack.neutron.agents import expected_agents
 from nornir_stack.tasks.openstack.service_probe import HostServices, ListeningService, services_not_answering
+from nornir_stack.tasks.openstack.service_setup.first_start import missing_resource_types
 from nornir_stack.tasks.openstack.services.cinder import volume_configuration
 from nornir_stack.tasks.openstack.services.neutron import agent_configuration
 from nornir_stack.tasks.openstack.services.nova import compute_configuration

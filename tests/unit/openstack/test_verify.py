@@ -11,9 +11,9 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import ApiError, Node, Result, Secret, TempestClient, TempestOutcome, bind
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes
-from nornir_stack.tasks.openstack.nova.settings import GlanceImage
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
+from nornir_stack.tasks.openstack.declared.nova_settings import GlanceImage
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes
 from nornir_stack.tasks.openstack.verification import configuration
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, PublicNetwork
 from nornir_stack.tasks.openstack.verification.leftovers import remove_leftovers

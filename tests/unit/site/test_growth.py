@@ -15,18 +15,18 @@ from nornir_stack.inventory.common_keys import ScheduleData
 from nornir_stack.scheduler.jobs import fitting_jobs
 from nornir_stack.tasks import loadbalancer, monitoring, site
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE
-from nornir_stack.tasks.openstack.clusters import cloud_clusters
-from nornir_stack.tasks.openstack.deployment.api_proxy import api_proxy, render_config
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.installation.preflight import growth_blockers
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import has_router_without_standby
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
+from nornir_stack.tasks.openstack.proxies.haproxy import api_proxy, render_config
 from nornir_stack.tasks.openstack.services import nova
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.openstack.upkeep.cloud_parts import Part, describe_cloud, part_problems
+from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.upkeep.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.openstack.upkeep.status import ApiAnswer, check_apis
 from nornir_stack.tasks.site.status import status
@@ -83,7 +83,7 @@ def test_a_wrong_secret_of_keepalived_is_found_before_any_change(
 ) -> None:
     cloud = scripted(open_cloud(tmp_path))
     (tmp_path / "vrrp").write_text("as-long-as-the-other-secrets")
-    monkeypatch.setattr("nornir_stack.tasks.openstack.systems.system_blockers", lambda _: [])
+    monkeypatch.setattr("nornir_stack.tasks.openstack.hosts.systems.system_blockers", lambda _: [])
     monkeypatch.setattr(import_module("nornir_stack.tasks.site.deploy_cloud"), "check_machines", lambda _: [])
     assert "4 to 8 letters" in cloud.refusal(site.deploy_cloud())
     for command in (site.deploy_database(), loadbalancer.deploy(), monitoring.deploy()):

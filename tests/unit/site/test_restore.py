@@ -14,7 +14,7 @@ from nornir_stack import Node, RefusedError, Survey, hosts
 from nornir_stack.tasks import site
 from nornir_stack.tasks.openstack.backups import restore
 from nornir_stack.tasks.openstack.nova.capacity import ComputeService, capacity_problems
-from nornir_stack.tasks.openstack.nova.node_status import ComputeNodes, NodeInstance, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.upkeep import instances
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups, parse_manifest

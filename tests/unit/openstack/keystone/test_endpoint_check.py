@@ -4,7 +4,7 @@ import pytest
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.reports.survey import Survey
-from nornir_stack.tasks.openstack.http_probe import ProbeResult
+from nornir_stack.tasks.openstack.api.http_probe import ProbeResult
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, CatalogService, Endpoint
 from nornir_stack.tasks.openstack.keystone.endpoint_check import (
     endpoint_urls,

@@ -3,7 +3,7 @@
 from typing import Any
 
 from nornir_stack import validation
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 
 POOL = {"start": "203.0.113.100", "end": "203.0.113.200"}
 PUBLIC = {

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import UsageError, bind, hosts
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.http_probe import ProbeResult
+from nornir_stack.tasks.openstack.api.http_probe import ProbeResult
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.neutron import deploy as deploy_module
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects

@@ -2,8 +2,8 @@
 
 import pytest
 
+from nornir_stack.tasks.openstack.existing.network_driver import server_driver
 from nornir_stack.tasks.openstack.neutron.agents import expected_agents
-from nornir_stack.tasks.openstack.neutron.driver import server_driver
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from tests.unit.openstack.test_topology import inventory
 

@@ -9,10 +9,10 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import Node, bind, hosts
+from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron import ovn
 from nornir_stack.tasks.openstack.neutron.agents import network_node
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
-from nornir_stack.tasks.openstack.neutron.driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import open_ovn_databases
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVS_AGENT
 from tests.unit.openstack.cloud_hosts import Units, cloud_fleet, unit_changes

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from nornir_stack import validation
-from nornir_stack.tasks.openstack.neutron.settings import NeutronSettings
+from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from tests.unit.openstack.neutron.examples import POOL, PUBLIC, SECOND
 
 

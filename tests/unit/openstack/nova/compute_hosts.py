@@ -37,7 +37,7 @@ class Cell:
         self.needs = "discover_hosts"
         self._queries = 0
         controller.answer("nova-manage", self._discover)
-        monkeypatch.setattr("nornir_stack.tasks.openstack.nova.compute_node.query_as_service", self._query)
+        monkeypatch.setattr("nornir_stack.tasks.openstack.nova.nodes.compute_node.query_as_service", self._query)
 
     def _discover(self, command: Command) -> None:
         if command.argv[-1] == self.needs:

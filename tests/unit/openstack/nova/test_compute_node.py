@@ -9,8 +9,8 @@ import asyncssh
 import pytest
 
 from nornir_stack import Secret, bind, hosts
-from nornir_stack.tasks.openstack.nova.compute_node import compute_node, discover_hosts
-from nornir_stack.tasks.openstack.nova.migration_access import FOLDER, migration_access
+from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
+from nornir_stack.tasks.openstack.nova.nodes.migration_access import FOLDER, migration_access
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, NOVA_CONF, RESUME
 from nornir_stack.tasks.system.services import restart_service
 from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, VIRTUAL_IP_STATE, cloud_fleet, run_script, unit_changes
@@ -127,7 +127,7 @@ def test_compute_nodes_accept_each_other_only(scripted: Script) -> None:
 def test_the_usual_sshd_is_not_started_for_migrations(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its package would open port 22 on a host that had no sshd."""
     install = Mock()
-    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.migration_access.packages", install)
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.nodes.migration_access.packages", install)
     assert build(scripted).run(migration_access, on=N1).ok
     assert install.call_args.kwargs["no_start"]
 

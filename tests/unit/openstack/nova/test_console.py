@@ -7,8 +7,7 @@ import pytest
 
 from nornir_stack import validation as schema
 from nornir_stack.reports.survey import Survey
-from nornir_stack.tasks.openstack.nova.console import explain_console_error, proxy_page_problems, set_proxy_type
-from nornir_stack.tasks.openstack.nova.console_check import (
+from nornir_stack.tasks.openstack.nova.console.console_check import (
     ConsoleConfig,
     RunningInstance,
     console_problems,
@@ -17,9 +16,11 @@ from nornir_stack.tasks.openstack.nova.console_check import (
     parse_nova_conf,
     spice_problem,
 )
-from nornir_stack.tasks.openstack.nova.websocket import FirstReply
+from nornir_stack.tasks.openstack.nova.console.websocket import FirstReply
+from nornir_stack.tasks.openstack.nova.spice_consoles import explain_console_error, proxy_page_problems, set_proxy_type
 from nornir_stack.tasks.openstack.services.common_options import merge_sections
-from nornir_stack.tasks.openstack.services.nova import ConsoleProxy, console_options, proxy_tls
+from nornir_stack.tasks.openstack.services.nova import console_options, proxy_tls
+from nornir_stack.tasks.openstack.services.topology_values import ConsoleProxy
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 
 PLAIN = ConsoleProxy("10.0.0.11")

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.openstack.nova.undeclared import delete_instances
+from nornir_stack.tasks.openstack.nova.undeclared_instances import delete_instances
 from tests.unit.openstack.cloud_hosts import cloud_fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.scripted import reasons

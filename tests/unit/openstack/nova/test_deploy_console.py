@@ -10,10 +10,10 @@ from keystoneauth1.exceptions.connection import SSLError
 from openstack.exceptions import HttpException
 
 from nornir_stack import bind, hosts
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.http_probe import ProbeResult
-from nornir_stack.tasks.openstack.nova import console
-from nornir_stack.tasks.openstack.nova.websocket import FirstReply
+from nornir_stack.tasks.openstack.api.http_probe import ProbeResult
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
+from nornir_stack.tasks.openstack.nova import spice_consoles as console
+from nornir_stack.tasks.openstack.nova.console.websocket import FirstReply
 from tests.unit.openstack.cloud_hosts import ADDRESSES, Units, cloud_fleet, unit_changes
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.scripted import Reply, reasons

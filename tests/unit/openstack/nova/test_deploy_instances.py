@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import ConnectError, UsageError, bind
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.nova.instances import deploy_instances, instance, missing_instances
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
+from nornir_stack.tasks.openstack.nova.create_instances import deploy_instances, instance, missing_instances
 from tests.unit.maintenance.models import stand_in
 from tests.unit.openstack.cloud_hosts import cloud_fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
@@ -109,8 +109,8 @@ def test_a_new_instance_is_created_once(scripted: Script, cloud: InstanceCloud) 
 def test_no_instance_is_created_if_the_firewall_would_admit_it(
     scripted: Script, cloud: InstanceCloud, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.instances.has_private_floating_ips", lambda _: True)
-    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.instances.update_firewall", lambda run: run.refuse(["Open."]))
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.create_instances.has_private_floating_ips", lambda _: True)
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.create_instances.update_firewall", lambda run: run.refuse(["Open."]))
     assert build(scripted, **FLOATING).refusal(deploy_instances()) == "Open."
     assert cloud.requests == []
 

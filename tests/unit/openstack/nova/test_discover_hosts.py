@@ -13,8 +13,8 @@ from nornir_stack.connections.shell import session
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.selection.selectors import all_hosts
-from nornir_stack.tasks.openstack.nova import compute_node
-from nornir_stack.tasks.openstack.nova.compute_node import ComputeHosts, discover_hosts
+from nornir_stack.tasks.openstack.nova.nodes import compute_node
+from nornir_stack.tasks.openstack.nova.nodes.compute_node import ComputeHosts, discover_hosts
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Chain, Stage, bind, role
-from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import download_image
+from nornir_stack.tasks.openstack.nova.instances.images_flavors_keypairs import download_image
 from tests.unit.openstack.nova.test_instance_hosts import HOSTS, inventory
 
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import bind
-from nornir_stack.tasks.openstack.cloud import CLOUD
-from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import download_image, flavor, image, keypair
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
+from nornir_stack.tasks.openstack.nova.instances.images_flavors_keypairs import download_image, flavor, image, keypair
 from tests.unit.openstack.cloud_hosts import cloud_fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.scripted import reasons

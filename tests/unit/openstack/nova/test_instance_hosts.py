@@ -18,12 +18,12 @@ from nornir_stack.connections import login_parameters, routes
 from nornir_stack.connections.routes import find_jump_hosts
 from nornir_stack.inventory import load
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.openstack.cloud import CLOUD_DB
-from nornir_stack.tasks.openstack.nova.declared import declared_instances
-from nornir_stack.tasks.openstack.nova.instance_plan import InstanceState
-from nornir_stack.tasks.openstack.nova.instances import trust_host_keys
-from nornir_stack.tasks.openstack.nova.settings import NovaSettings
-from nornir_stack.tasks.openstack.nova.undeclared import CloudInstance, InstanceDrift, find_drift
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
+from nornir_stack.tasks.openstack.declared.nova_settings import NovaSettings
+from nornir_stack.tasks.openstack.nova.create_instances import trust_host_keys
+from nornir_stack.tasks.openstack.nova.instances.declared import declared_instances
+from nornir_stack.tasks.openstack.nova.instances.instance_plan import InstanceState
+from nornir_stack.tasks.openstack.nova.undeclared_instances import CloudInstance, InstanceDrift, find_drift
 from nornir_stack.tasks.openstack.service_probe import SERVICE_HOSTS
 from nornir_stack.validation import validate
 
@@ -185,8 +185,8 @@ def test_host_keys_come_from_the_console(tmp_path: Path, monkeypatch: pytest.Mon
     """The library waits for them. A second run, or another machine, finds the key in the metadata."""
     cloud = StubCloud()
     monkeypatch.setattr("nornir_stack.connections.openstack.get_openstack", lambda *_: cloud)
-    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.instance_api.read_console", cloud.read_console)
-    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.instances._PAUSE", 0.01)
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.instances.instance_api.read_console", cloud.read_console)
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.create_instances._PAUSE", 0.01)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     nr = inventory(tmp_path, HOSTS).nornir()
     chain = Chain("c", Stage("keys", [bind(trust_host_keys, instances=("db1",))], role("cloud")))

@@ -9,8 +9,10 @@ import pytest
 
 from nornir_stack import RefusedError, Survey, UsageError
 from nornir_stack import validation as schema
-from nornir_stack.tasks.openstack.nova.images_flavors_keypairs import compute_sha256
-from nornir_stack.tasks.openstack.nova.instance_plan import (
+from nornir_stack.tasks.openstack.declared.nova_settings import NovaSettings
+from nornir_stack.tasks.openstack.nova.create_instances import ReachableInstance, host_key_problems, ssh_problems
+from nornir_stack.tasks.openstack.nova.instances.images_flavors_keypairs import compute_sha256
+from nornir_stack.tasks.openstack.nova.instances.instance_plan import (
     InstanceState,
     VolumeState,
     choose_host_key,
@@ -18,9 +20,7 @@ from nornir_stack.tasks.openstack.nova.instance_plan import (
     plan_steps,
     status_blocker,
 )
-from nornir_stack.tasks.openstack.nova.instances import ReachableInstance, host_key_problems, ssh_problems
-from nornir_stack.tasks.openstack.nova.settings import NovaSettings
-from nornir_stack.tasks.openstack.nova.virtual_ip import VirtualIpState, virtual_ip_blocker
+from nornir_stack.tasks.openstack.nova.instances.virtual_ip import VirtualIpState, virtual_ip_blocker
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import UsageError
-from nornir_stack.tasks.openstack.nova.websocket import probe_websocket
+from nornir_stack.tasks.openstack.nova.console.websocket import probe_websocket
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

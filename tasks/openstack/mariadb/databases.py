@@ -1,0 +1,210 @@
+"""The services' databases: create them with their users, and migrate them to the installed release."""
+
+import re
+import ssl
+from collections.abc import Iterable
+from typing import Any
+
+import pymysql
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+from nornir.core.task import Task
+
+from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, refuse, sh
+from nornir_stack.tasks.galera.setup.accounts import quote_identifier
+from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blockers, sync_grants
+from nornir_stack.tasks.galera.setup.password_hashes import native_hash
+from nornir_stack.tasks.openstack.services.service import Database, Service
+from nornir_stack.tasks.openstack.services.topology_values import DATABASE_AUTHORITY, database_user
+from nornir_stack.tasks.openstack.topology import Topology, get_topology
+
+_TIMEOUT = 30
+_NO_TABLE, _NO_DATABASE, _DENIED = 1146, 1049, (1044, 1045)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR, ER_*_ACCESS_DENIED
+_REVISIONS = read_script("alembic_revisions.sh")
+
+
+def databases(task: Task) -> Result[tuple[str, ...]]:
+    """Create the databases of all services, with their users and passwords.
+
+    Run this task on one member of a cluster. The other members get the databases by replication.
+
+    Returns:
+        The names of the databases.
+    """
+    node = Node(task)
+    topology = get_topology(task.nornir.inventory)
+    sql = MySqlClient(node)
+    names = tuple(database.name for service in topology.services for database in service.databases)
+    existing = list_databases(sql)
+    grants: dict[str, list[str]] = {}
+    for name in names:
+        grants.setdefault(database_user(name), []).append(f"ALL ON {quote_identifier(name)}.*")
+    for user, declared in grants.items():
+        refuse(narrowing_blockers(sql, user, "%", declared))
+    for user in grants:
+        _create_user(sql, user, native_hash(topology.password(f"database {user}").reveal()))
+        _require_tls(sql, user)
+    for name in names:
+        if name not in existing:
+            sql.change(f"CREATE DATABASE {quote_identifier(name)} CHARACTER SET utf8mb3", idempotent=True)
+    for user, declared in grants.items():
+        sync_grants(sql, user, "%", declared)
+    return node.result(names)
+
+
+def _create_user(sql: MySqlClient, user: str, password_hash: str) -> None:
+    rows = sql.read(
+        "SELECT authentication_string AS hash FROM mysql.user WHERE User = %s AND Host = '%%'", user, ignore_pending=True
+    )
+    if not rows or rows[0]["hash"] != password_hash:
+        verb, description = ("ALTER", "set the password of") if rows else ("CREATE", "create")
+        sql.change(
+            f"{verb} USER %s@'%%' IDENTIFIED BY PASSWORD %s",
+            user,
+            password_hash,
+            description=f"{description} {user}@%",
+            idempotent=True,
+        )
+
+
+def _require_tls(sql: MySqlClient, user: str) -> None:
+    rows = sql.read("SELECT ssl_type FROM mysql.user WHERE User = %s AND Host = '%%'", user, ignore_pending=True)
+    if not rows or not rows[0]["ssl_type"]:
+        sql.change("ALTER USER %s@'%%' REQUIRE SSL", user, description=f"require TLS from {user}@%", idempotent=True)
+
+
+def read_database_authority(task: Task) -> Result[str]:
+    """Show the certificate of the CA by which clients can check this member.
+
+    Raises:
+        RefusedError: The member has no such CA.
+    """
+    node = Node(task)
+    path = MySqlClient(node).read("SELECT @@ssl_ca AS path", ignore_pending=True)[0]["path"]
+    text = node.read_file(str(path), ignore_pending=True) if path else None
+    try:
+        certificates = x509.load_pem_x509_certificates((text or "").encode())
+    except ValueError:
+        raise RefusedError(
+            f"{node.name}: MariaDB does not offer TLS with a CA, which the services need. Run galera.enable_tls, then galera.deploy.",
+            run="galera.enable_tls",
+        ) from None
+    return node.result("".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in certificates))
+
+
+def trust_database(task: Task, *, authority: str) -> Result[None]:
+    """Give the services of this host the certificate of the CA of Galera's members."""
+    node = Node(task)
+    node.make_directory(DATABASE_AUTHORITY.rpartition("/")[0], mode="0755", owner="root:root")
+    node.write_file(DATABASE_AUTHORITY, authority, mode="0644", owner="root:root", ignore_pending=True)
+    return node.result()
+
+
+def migrate(node: Node, topology: Topology, service: Service) -> None:
+    """Migrate a service's databases to the release of its installed packages."""
+    if not service.databases:
+        return
+    folders = list(dict.fromkeys(database.migrations for database in service.databases))
+    heads = alembic_heads(node.read(sh(_REVISIONS, *folders, label="read the migrations"), ignore_pending=True).stdout)
+    current = all(_is_current(node, topology, database, heads) for database in service.databases)
+    cells = {command.cell for command in service.migrations if command.cell}
+    if current and cells <= _read_cells(node, topology, cells):
+        return
+    for command in service.migrations:
+        if command.cell and not node.dry_run and command.cell in _read_cells(node, topology, cells):
+            continue
+        node.change(
+            "runuser",
+            *("-u", service.name, "--", *command.argv),
+            description=" ".join(command.argv[:3]),
+            idempotent=not command.cell,
+        )
+
+
+def _is_current(node: Node, topology: Topology, database: Database, heads: dict[str, frozenset[str]]) -> bool:
+    rows = query_as_service(node, topology, database.name, "SELECT version_num FROM alembic_version")
+    if frozenset(str(row[0]) for row in rows) != heads[database.migrations]:
+        return False
+    filled = f"SELECT 1 FROM {quote_identifier(database.filled_last)} LIMIT 1" if database.filled_last else ""  # noqa: S608
+    return not filled or bool(query_as_service(node, topology, database.name, filled))
+
+
+def _read_cells(node: Node, topology: Topology, cells: set[str]) -> frozenset[str]:
+    """Return Nova's existing cells. Other services have none, and no query is necessary."""
+    if not cells:
+        return frozenset()
+    return frozenset(
+        str(row[0])
+        for row in query_as_service(
+            node,
+            topology,
+            "nova_api",
+            "SELECT name FROM cell_mappings",
+        )
+    )
+
+
+def alembic_heads(text: str) -> dict[str, frozenset[str]]:
+    """Return the newest revisions of each folder: no other revision follows them or depends on them."""
+    heads = {}
+    for block in text.split("== ")[1:]:
+        folder, _, lines = block.partition("\n")
+        revisions: set[str] = set()
+        earlier: set[str] = set()
+        for line in lines.splitlines():
+            (revisions if line.startswith("revision") else earlier).update(re.findall(r"['\"]([\w-]+)['\"]", line))
+        heads[folder] = frozenset(revisions - earlier)
+    return heads
+
+
+def query_as_service(node: Node, topology: Topology, database: str, sql: str) -> list[tuple[Any, ...]]:
+    """Query a service's database from its host, with the service's own user.
+
+    Returns:
+        The rows, or nothing if the table or the database does not exist yet.
+
+    Raises:
+        RefusedError: The database does not answer or rejects the user.
+    """
+    address = "{}:{}".format(*topology.database)
+    tls = _tls_context(node)
+    try:
+        return node.gate.read(sql, lambda: list(_fetch(node, topology, database, sql, tls)), ignore_pending=True)
+    except pymysql.MySQLError as error:
+        code = error.args[0] if error.args else 0
+        if code in {_NO_TABLE, _NO_DATABASE} or (code in _DENIED and node.dry_run):
+            return []
+        raise RefusedError(
+            f"{address}: {database_user(database)} cannot read the database {database}: {error.args[-1] if error.args else error}"
+        ) from None
+    except TimedOutError:  # it is an OSError, too
+        raise
+    except ConnectError, OSError:
+        if node.dry_run and node.connection.alive:
+            return []
+        raise RefusedError(f"{node.name}: cannot connect to the database at {address}. Check that it is running.") from None
+
+
+def _tls_context(node: Node) -> ssl.SSLContext:
+    """Trust what the services of this host trust."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    if authority := node.read_file(DATABASE_AUTHORITY, ignore_pending=True):
+        context.load_verify_locations(cadata=authority)
+    return context
+
+
+def _fetch(node: Node, topology: Topology, database: str, sql: str, tls: ssl.SSLContext) -> Iterable[tuple[Any, ...]]:
+    socket = node.connection.open_socket(topology.database)
+    try:
+        socket.settimeout(_TIMEOUT)
+        user = database_user(database)
+        connection: pymysql.Connection[pymysql.cursors.Cursor] = pymysql.Connection(
+            user=user, password=topology.password(f"database {user}").reveal(), database=database, ssl=tls, defer_connect=True
+        )
+        connection.connect(socket)
+        with connection, connection.cursor() as cursor:
+            cursor.execute(sql)
+            return cursor.fetchall()
+    finally:
+        socket.close()

@@ -1,0 +1,173 @@
+"""HAProxy in front of the services of a cloud, at its two virtual IPs.
+
+The APIs listen only at the loopback address. HAProxy ends TLS for them at the address of their host. It is a second HAProxy next to that of
+`loadbalancer.deploy`, so that a change of the cloud never cuts the sessions of the database.
+
+The controller that has the virtual IPs uses its own services, and those of the others only while a local one is down. So a controller
+that takes the addresses serves immediately, and no client notices the loss of another one.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from nornir.core.inventory import Inventory
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, read_script
+from nornir_stack.tasks.loadbalancer.haproxy import check_config
+from nornir_stack.tasks.loadbalancer.haproxy_config import CLOUD_PROXY_PORT
+from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT
+from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
+from nornir_stack.tasks.openstack.security.certificates import PROXY_CERTIFICATE, write_service_certificate
+from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
+from nornir_stack.tasks.openstack.services.nova import METADATA_PORT
+from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
+from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT, RABBITMQ_TLS_PORT
+from nornir_stack.tasks.openstack.swift.rings import get_layout
+from nornir_stack.tasks.openstack.topology import Topology, address_of, get_topology
+from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.sysctl import sysctl
+from nornir_stack.tasks.system.templates import render
+
+PROXY_UNIT = "haproxy-openstack.service"
+# Debian's start scripts of all services read this file after they have set DAEMON_ARGS.
+START_OPTIONS = "/etc/default/openstack"
+_MARK = "# nornir_stack: listen only at this address, because HAProxy has the same ports at the others"
+SWIFT_GATEWAY_PORT = 8081  # at the loopback address. There Apache reaches the proxies of Swift
+_TEMPLATES = Path(__file__).with_name("templates")
+_HTTPS_PORT = 443
+_HOLD_PROGRAM = "/usr/local/sbin/haproxy-hold-clients"
+_HOLD_SCRIPT = read_script("hold_clients.sh")
+_HOLD_DROP_IN = """\
+# Written by nornir_stack (openstack.deploy).
+[Unit]
+After={proxy}
+
+[Service]
+ExecStartPost=-+{program} {api} {port}
+"""
+
+
+@dataclass(frozen=True)
+class ServiceListener:
+    """A port of a virtual IP. `backends` maps hosts to their addresses, where the service has the same port.
+
+    Attributes:
+        is_behind_proxy: Each backend is an HAProxy, which ends the TLS handshake unless its service runs.
+    """
+
+    name: str
+    address: str
+    port: int
+    backends: Mapping[str, str]
+    is_behind_proxy: bool = False
+
+
+def list_api_ports(topology: Topology) -> dict[str, int]:
+    """Return the ports of this controller's APIs by name."""
+    ports = {service.name: service.catalog_entry.port for service in topology.own_services if service.catalog_entry}
+    return {**ports, "metadata": METADATA_PORT} if topology.runs_instances else ports
+
+
+def list_listeners(topology: Topology, swift_proxies: Mapping[str, str]) -> list[ServiceListener]:
+    """List the listeners at the virtual IPs, which pass TLS on as it is. The public one has only those of HTTPS."""
+    controllers = topology.controllers
+    internal, public = topology.virtual_ips.internal_address, topology.virtual_ips.public_address
+    listeners = []
+    for service in topology.services:
+        if entry := service.catalog_entry:
+            listeners.append(
+                ServiceListener(service.name, internal, entry.port, topology.hosts_of(service), is_behind_proxy=True)
+            )
+    if topology.runs_instances:
+        listeners.append(ServiceListener("metadata", internal, METADATA_PORT, controllers, is_behind_proxy=True))
+    listeners.append(ServiceListener("rabbitmq", internal, RABBITMQ_TLS_PORT, controllers))
+    # Never the cache of another controller. It has not seen the latest revocations.
+    listeners.append(ServiceListener("memcached", internal, MEMCACHED_PORT, {topology.controller: topology.address}))
+    listeners.append(ServiceListener("https", public, _HTTPS_PORT, controllers))
+    if swift_proxies:
+        listeners.append(ServiceListener("swift", internal, OBJECT_STORE.port, swift_proxies, is_behind_proxy=True))
+        listeners.append(ServiceListener("swift-https", public, OBJECT_STORE.https_port, controllers))
+    return listeners
+
+
+def render_config(inventory: Inventory, host: str) -> str:
+    """Return the configuration for a controller, or for another host with a proxy of Swift."""
+    topology = get_topology(inventory).on(host)
+    swift_proxies = {name: address_of(inventory.hosts[name]) for name in get_layout(inventory).nodes}
+    is_controller = host in topology.controllers
+    return _render(
+        "openstack.cfg",
+        host=host,
+        is_redundant=topology.is_redundant,
+        is_controller=is_controller,
+        listeners=list_listeners(topology, swift_proxies) if is_controller else [],
+        apis=list_api_ports(topology) if is_controller else {},
+        swift_port=OBJECT_STORE.port,
+        has_swift=host in swift_proxies,
+        swift_gateway_port=SWIFT_GATEWAY_PORT,
+        swift_proxies=swift_proxies if is_controller else {},
+        api_gateway=API_GATEWAY,
+        status_port=CLOUD_PROXY_PORT,
+        address=address_of(inventory.hosts[host]),
+        name=topology.internal_host,
+        certificate=PROXY_CERTIFICATE,
+        authority=AUTHORITY,
+    )
+
+
+def api_proxy(task: Task) -> Result[None]:
+    """Run HAProxy for the APIs of this host, and on the controller also at the virtual IPs.
+
+    Raises:
+        RefusedError: HAProxy rejects its configuration.
+    """
+    node, inventory = Node(task), task.nornir.inventory
+    topology = get_topology(inventory)
+    packages(task, present=("haproxy",), no_start=True)
+    write_service_certificate(node, PROXY_CERTIFICATE, group="root")
+    text = render_config(inventory, node.name)
+    if not node.gate.pending:  # HAProxy also reads the certificates
+        check_config(node, text)
+
+    # During a boot, a service may start before its address exists.
+    node.run_task(sysctl, values={"net.ipv4.ip_nonlocal_bind": 1}, label="virtual-address")
+    if node.name in topology.controllers:
+        node.edit_lines(START_OPTIONS, with_loopback_address, ignore_pending=True)
+    unit_file = f"/etc/systemd/system/{PROXY_UNIT}"
+    node.write_file(PROXY_CONFIG, text, ignore_pending=True)
+    has_new_units = node.write_file(
+        unit_file, _render(PROXY_UNIT, config=PROXY_CONFIG, after=(UNIT, PUBLIC_UNIT)), ignore_pending=True
+    )
+    if topology.is_redundant and node.name in topology.controllers:
+        has_new_units |= _hold_clients_at_each_start(node, topology.on(node.name))
+    if has_new_units:
+        node.change("systemctl", "daemon-reload", idempotent=True)
+    node.run_task(restart_if_stale, unit=PROXY_UNIT, files=[PROXY_CONFIG, unit_file, PROXY_CERTIFICATE])
+    return node.result()
+
+
+def _hold_clients_at_each_start(node: Node, topology: Topology) -> bool:
+    """Keep clients from an API that is still loading, whatever has started it. Return whether a unit has changed."""
+    units = {service.name: service.units[0] for service in topology.own_services}
+    units["metadata"] = "nova-api-metadata"
+    node.write_file(_HOLD_PROGRAM, f"#!/bin/sh\n{_HOLD_SCRIPT}", mode="0755", owner="root:root", ignore_pending=True)
+    is_changed = False
+    for api, port in list_api_ports(topology).items():
+        folder = f"/etc/systemd/system/{units[api]}.service.d"
+        text = _HOLD_DROP_IN.format(proxy=PROXY_UNIT, program=_HOLD_PROGRAM, api=api, port=port)
+        node.make_directory(folder)
+        is_changed |= node.write_file(f"{folder}/nornir-stack-hold.conf", text, ignore_pending=True)
+    return is_changed
+
+
+def with_loopback_address(lines: list[str]) -> list[str]:
+    """Return the lines of /etc/default/openstack with one that gives uWSGI's socket an address."""
+    own = f"""DAEMON_ARGS=$(echo "$DAEMON_ARGS" | sed 's/-socket :/-socket {LOOPBACK}:/') {_MARK}"""
+    return [*(line for line in lines if not line.endswith(_MARK)), own]
+
+
+def _render(name: str, /, **values: object) -> str:
+    return render(name, (_TEMPLATES / f"{name}.j2").read_text(), values)
