@@ -2,9 +2,13 @@
 # Activate connections. $1 is `apply`, followed by our connections, or `rollback`, followed by links.
 # A device uses a changed profile only after a command. `reapply` keeps the link up. A change that it cannot make (the bridge
 # of a port) needs a new activation.
+# After a reload, NetworkManager may be activating the profile by itself. `reapply` would not wait for its addresses.
+is_connected() {
+    [ "$(nmcli -g GENERAL.CONNECTION device show "${1#nornir-stack-}" 2>/dev/null)" = "$1" ] &&
+        nmcli -g GENERAL.STATE device show "${1#nornir-stack-}" | grep -q '^100 ' # NM_DEVICE_STATE_ACTIVATED
+}
 activate() {
-    if [ "$(nmcli -g GENERAL.CONNECTION device show "${1#nornir-stack-}" 2>/dev/null)" = "$1" ] &&
-        nmcli --wait 30 device reapply "${1#nornir-stack-}"; then return; fi
+    if is_connected "$1" && nmcli --wait 30 device reapply "${1#nornir-stack-}"; then return; fi
     nmcli --wait 30 connection up "$1"
 }
 action=$1
