@@ -1,12 +1,6 @@
 """`site.deploy_cloud`: from the hypervisors to an instance, in one run with one report."""
 
-from nornir_stack import (
-    DeviceClient,
-    LibvirtClient,
-    OpenStackClient,
-    Run,
-    chain,
-)
+from nornir_stack import DeviceClient, LibvirtClient, OpenStackClient, Run, chain
 from nornir_stack.tasks.ceph.deploy import check_disks as check_ceph_disks
 from nornir_stack.tasks.ceph.deploy import deploy as deploy_ceph
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera

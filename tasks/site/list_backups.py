@@ -2,10 +2,10 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, chain, hosts
+from nornir_stack import CommandError, Node, RefusedError, Result, Run, chain, hosts
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.site.backups.catalog import StoreContents, describe_backup
-from nornir_stack.tasks.site.backups.host_state import HostState, host_state
+from nornir_stack.tasks.site.backups.host_state import host_state
 from nornir_stack.tasks.site.backups.integrity import (
     backup_problems,
     interruption_warnings,
@@ -27,10 +27,7 @@ def list_backups(run: Run) -> None:
 
     Only one machine and the store must answer. A new machine gets restic and its access to the store first.
     """
-    states = run.read(host_state, SAVED_HOSTS, name="hosts", allow_missing=True)
-    store = get_store(run.inventory, down=states.missing)
-    contents = read_contents(run, store)
-    problems = _store_problems(store, contents, states)
+    store, contents, problems = _inspect_store(run)
     for backup in contents.complete:
         lost = backup_problems(run, store, backup, unneeded=backup.parts)
         problems += lost
@@ -48,10 +45,7 @@ def verify_backups(run: Run) -> None:
     This transfers the whole store to one machine. After a failure, it names the newest backup that can still be restored. The weekly
     job `restore` runs it.
     """
-    states = run.read(host_state, SAVED_HOSTS, name="hosts", allow_missing=True)
-    store = get_store(run.inventory, down=states.missing)
-    contents = read_contents(run, store)
-    problems = _store_problems(store, contents, states)
+    store, contents, problems = _inspect_store(run)
     for backup in contents.complete:
         problems += backup_problems(run, store, backup, unneeded=backup.parts)
     run.stage("read all data", [check_store], hosts(store.manager))
@@ -63,9 +57,13 @@ def verify_backups(run: Run) -> None:
     run.conclude(f"All data in {store} can be read. The newest backup is {contents.complete[-1].label}.")
 
 
-def _store_problems(store: Store, contents: StoreContents, states: Survey[HostState]) -> list[str]:
+def _inspect_store(run: Run) -> tuple[Store, StoreContents, list[str]]:
+    """Return the store, its backups, and the signs that it has lost some."""
+    states = run.read(host_state, SAVED_HOSTS, name="hosts", allow_missing=True)
+    store = get_store(run.inventory, down=states.missing)
+    contents = read_contents(run, store)
     problems = [*loss_problems(store, contents, states), *manifest_problems(contents.backups)]
-    return list(dict.fromkeys(problems))
+    return store, contents, list(dict.fromkeys(problems))
 
 
 def read_contents(run: Run, store: Store) -> StoreContents:

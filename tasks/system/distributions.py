@@ -69,7 +69,7 @@ DEBIAN = Family(
     },
     paths={
         "apache-root": "/var/www/html",
-        "apache-sites": "/etc/apache2/conf-enabled",
+        "apache-config": "/etc/apache2/conf-enabled",
         "mariadb-config": "/etc/mysql/mariadb.conf.d",
         "mariadb-data": "/var/lib/mysql",
         "mariadb-socket": "/run/mysqld/mysqld.sock",
@@ -108,7 +108,7 @@ REDHAT = Family(
     },
     paths={
         "apache-root": "/var/www/html",
-        "apache-sites": "/etc/httpd/conf.d",
+        "apache-config": "/etc/httpd/conf.d",
         "mariadb-config": "/etc/my.cnf.d",
         "mariadb-data": "/var/lib/mysql",
         "mariadb-socket": "/var/lib/mysql/mysql.sock",

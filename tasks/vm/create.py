@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
@@ -362,21 +363,22 @@ def _update_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
         elif domain.saved:
             when = hotplug.AFTER_SAVED
         diff = "\n".join([f"--- {host.name}", f"+++ {host.name}", *lines, ""])
-        virt.change(f"change the definition of {host.name}{when}", _resize(host.name, sizes, vm.console), diff=diff)
+        virt.change(
+            f"change the definition of {host.name}{when}",
+            partial(_resize, name=host.name, sizes=sizes, console=vm.console),
+            diff=diff,
+        )
     for network in vm.networks:
         hotplug.ensure_nic(virt, domain, network)
     for disk in disks:
         hotplug.ensure_disk(virt, domain, disk)
 
 
-def _resize(name: str, sizes: capacity.Sizes, console: str) -> Callable[[virConnect], None]:
-    def resize(link: virConnect) -> None:
-        import libvirt  # noqa: PLC0415  an extra
+def _resize(link: virConnect, *, name: str, sizes: capacity.Sizes, console: str) -> None:
+    import libvirt  # noqa: PLC0415  an extra
 
-        # Only a connection that may change something returns the password of a console.
-        flags = libvirt.VIR_DOMAIN_XML_INACTIVE | libvirt.VIR_DOMAIN_XML_SECURE
-        current = link.lookupByName(name).XMLDesc(flags)
-        resized, _ = resize_xml(current, sizes, console)
-        link.defineXML(resized)
-
-    return resize
+    # Only a connection that may change something returns the password of a console.
+    flags = libvirt.VIR_DOMAIN_XML_INACTIVE | libvirt.VIR_DOMAIN_XML_SECURE
+    current = link.lookupByName(name).XMLDesc(flags)
+    resized, _ = resize_xml(current, sizes, console)
+    link.defineXML(resized)

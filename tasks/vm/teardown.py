@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from nornir.core.task import Task
@@ -152,9 +153,9 @@ def tear_down(task: Task, *, expected: ManagedResources) -> Result[None]:
     for name, disks in expected.vms.items():
         delete_domain(virt, domains[name], disks)
     for name in expected.networks:
-        virt.change(f"delete network {name}", _delete_network(name), diff=f"-network {name}\n")
+        virt.change(f"delete network {name}", partial(_delete_network, name=name), diff=f"-network {name}\n")
     for name in expected.pools:
-        virt.change(f"remove pool {name}", _remove_pool(name), diff=f"-pool {name}\n")
+        virt.change(f"remove pool {name}", partial(_remove_pool, name=name), diff=f"-pool {name}\n")
     return node.result()
 
 
@@ -162,30 +163,23 @@ def _running_networks(link: virConnect) -> dict[str, str]:
     return {each.name(): each.XMLDesc() for each in link.listAllNetworks() if each.isActive()}
 
 
-def _delete_network(name: str) -> Callable[[virConnect], None]:
-    def delete(link: virConnect) -> None:
-        network = link.networkLookupByName(name)
-        if network.isActive():
-            network.destroy()
-        network.undefine()
-
-    return delete
+def _delete_network(link: virConnect, *, name: str) -> None:
+    network = link.networkLookupByName(name)
+    if network.isActive():
+        network.destroy()
+    network.undefine()
 
 
-def _remove_pool(name: str) -> Callable[[virConnect], None]:
+def _remove_pool(link: virConnect, *, name: str) -> None:
     """Remove a pool from libvirt, and delete its folder if that is empty."""
-
-    def remove(link: virConnect) -> None:
-        pool = link.storagePoolLookupByName(name)
-        empty = False
-        if pool.isActive():
-            pool.refresh()  # finds files that other programs wrote
-            if "<pool type='logical'>" in pool.XMLDesc() and pool.listAllVolumes():
-                return  # libvirt would deactivate all volumes of the group (vgchange -an)
-            empty = not pool.listAllVolumes() and "<pool type='dir'>" in pool.XMLDesc()
-            pool.destroy()
-        if empty:
-            pool.delete()
-        pool.undefine()
-
-    return remove
+    pool = link.storagePoolLookupByName(name)
+    empty = False
+    if pool.isActive():
+        pool.refresh()  # finds files that other programs wrote
+        if "<pool type='logical'>" in pool.XMLDesc() and pool.listAllVolumes():
+            return  # libvirt would deactivate all volumes of the group (vgchange -an)
+        empty = not pool.listAllVolumes() and "<pool type='dir'>" in pool.XMLDesc()
+        pool.destroy()
+    if empty:
+        pool.delete()
+    pool.undefine()

@@ -126,7 +126,7 @@ dangerous:
     tests: [tests/unit/monitoring/test_deploy.py, tests/unit/site/test_growth.py]
   tasks/site/deploy_database.py:
     danger: Inserts a stage into the chain of galera.deploy, which bootstraps.
-    tests: [tests/unit/test_deploy_database.py, tests/unit/site/test_growth.py]
+    tests: [tests/unit/site/test_deploy_database.py, tests/unit/site/test_growth.py]
     survivors:
       "deploy_database: no step: run.stage('listeners', [], LOADBALANCER, after=MEMBERS_ANSWER)":
         The stage changes nothing. It reports a listener that does not reach all members, as the last check of web.deploy does.

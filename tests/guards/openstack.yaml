@@ -8,12 +8,12 @@ dangerous:
     tests:
       - tests/unit/site/test_lost_controller.py
       - tests/unit/site/test_growth.py
-      - tests/unit/test_deploy_cloud_guards.py
+      - tests/unit/site/test_deploy_cloud_guards.py
       - tests/unit/openstack/test_systems.py
       - tests/unit/openstack/test_refused_clouds.py
   tasks/openstack/installation/steps.py:
     danger: Plans the deployment of the services, their networks and their instances.
-    tests: [tests/unit/test_deploy_cloud_guards.py, tests/unit/test_deploy_cloud.py]
+    tests: [tests/unit/site/test_deploy_cloud_guards.py, tests/unit/site/test_deploy_cloud.py]
     survivors:
       "prepare_cloud: no filter: image.source":
         The task itself downloads nothing for an image without a source.
@@ -265,7 +265,7 @@ dangerous:
       "archive_policy: no filter: policy.label == label (2)": It only changes the returned value, after the change.
   tasks/site/machines/requirements.py:
     danger: Refuses machines that do not suit the inventory.
-    tests: [tests/unit/test_deploy_cloud_guards.py, tests/unit/test_deploy_cloud_machines.py]
+    tests: [tests/unit/site/test_deploy_cloud_guards.py, tests/unit/site/test_deploy_cloud_machines.py]
   tasks/openstack/hosts/systems.py:
     danger: Refuses hosts on which the packages do not fit.
     tests:
@@ -275,8 +275,8 @@ dangerous:
     danger: Plans the bootstrap of VMs, a database cluster and a cloud.
     tests:
       - tests/unit/site/test_growth.py
-      - tests/unit/test_deploy_cloud_guards.py
-      - tests/unit/test_deploy_cloud.py
+      - tests/unit/site/test_deploy_cloud_guards.py
+      - tests/unit/site/test_deploy_cloud.py
       - tests/unit/openstack/test_systems.py
   tasks/openstack/proxies/haproxy.py:
     danger: Restarts the HAProxy of the services.

@@ -23,11 +23,11 @@ dangerous:
   tasks/vm/hypervisor/hardware.py:
     danger: Refuses machines that cannot carry the cloud.
     tests:
-      - tests/unit/test_deploy_cloud_guards.py
-      - tests/unit/test_deploy_cloud.py
+      - tests/unit/site/test_deploy_cloud_guards.py
+      - tests/unit/site/test_deploy_cloud.py
   tasks/vm/hypervisor/cloud_machines.py:
     danger: Changes the links of machines, and plans the creation of VMs.
-    tests: [tests/unit/site/test_common_networks.py, tests/unit/test_deploy_cloud_guards.py, tests/unit/test_deploy_cloud.py]
+    tests: [tests/unit/site/test_common_networks.py, tests/unit/site/test_deploy_cloud_guards.py, tests/unit/site/test_deploy_cloud.py]
   tasks/vm/hypervisor/capacity.py:
     danger: Has the refusals without which a hypervisor runs out of memory and kills VMs.
     tests: [tests/unit/vm/test_capacity.py]

@@ -32,9 +32,9 @@ def _is_neighbour(machine: Host, public_address: str) -> bool:
 
 def reaches_public_address(task: Task) -> Result[bool]:
     """Connect to the port of the dashboard at the public virtual IP."""
-    node, virtual_ips = Node(task), get_topology(task.nornir.inventory).virtual_ips
-    targets = [(virtual_ips.public_address, _HTTPS_PORT)]
-    return node.result(bool(find_open_ports(node, targets)))
+    node = Node(task)
+    address = get_topology(task.nornir.inventory).virtual_ips.public_address
+    return node.result(bool(find_open_ports(node, [(address, _HTTPS_PORT)])))
 
 
 def public_address_problems(machines: Survey[bool]) -> list[str]:

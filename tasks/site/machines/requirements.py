@@ -57,23 +57,15 @@ def hostname_blockers(hostnames: Mapping[str, str]) -> list[str]:
 
 def virtual_ip_blockers(inventory: Inventory) -> list[str]:
     """Name a public virtual IP that the address plan lacks. A bridged uplink would drop its packets."""
-    plan = networks_of(inventory.defaults)
-    uplinks = {}
-    for machine in HYPERVISORS.resolve(inventory):
-        uplinks |= settings_of(inventory.hosts[machine], UplinkSettings).networks
-    filtered = {
-        name: plan[name]
-        for name, uplink in uplinks.items()
-        if uplink.mode == "bridged" and name in plan and plan[name].floating
-    }
-    if not filtered:
-        return []
     topology = get_topology(inventory)
     address = ip_address(topology.virtual_ips.public_address)
-    blockers = []
-    for name, network in filtered.items():
+    bridged = set()
+    for machine in HYPERVISORS.resolve(inventory):
+        uplinks = settings_of(inventory.hosts[machine], UplinkSettings).networks
+        bridged |= {name for name, uplink in uplinks.items() if uplink.mode == "bridged"}
+    for name, network in networks_of(inventory.defaults).items():
         is_planned = address in network.static.values() or any(address in pool for pool in network.floating)
-        if address in network.cidr and not is_planned:
+        if name in bridged and network.floating and address in network.cidr and not is_planned:
             remedy = f"Add 'static: {{{topology.controller}: {address}}}' to the network {name} in defaults.yaml."
-            blockers.append(f"The bridged uplink would not let the public virtual IP pass. {remedy}")
-    return blockers
+            return [f"The bridged uplink would not let the public virtual IP pass. {remedy}"]
+    return []

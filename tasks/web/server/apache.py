@@ -46,7 +46,7 @@ def apache(task: Task) -> Result[str]:
         node.run_task(_start_php, php_unit=f"{name}.service", unit=unit)
     # In a dry run on an empty host the packages would create the folders.
     node.write_file(mine.page, text, mode="0640", owner=f"root:{_GROUPS[family.name]}", ignore_pending=True)
-    path = f"{family.path('apache-sites')}/{_CONFIG}"
+    path = f"{family.path('apache-config')}/{_CONFIG}"
     if node.write_file(path, config, ignore_pending=True) or is_stale(node, unit, [path], reload=True, ignore_pending=True):
         node.run_task(_reload_if_running, unit=unit)
     node.run_task(service, unit=unit, state="started", enabled=True)
@@ -57,7 +57,7 @@ def install_on_new_host(task: Task) -> Result[None]:
     """Install the packages, if the host has neither Apache nor the page. Otherwise `apache` checks the files of others first."""
     node = Node(task)
     family = get_family(node)
-    if not (node.file_state(family.path("apache-sites")) or node.file_state(settings_of(task.host, Web).page)):
+    if not (node.file_state(family.path("apache-config")) or node.file_state(settings_of(task.host, Web).page)):
         hosts_file(task)  # it may have the name of the mirror
         packages(task, present=list_packages(family))
     return node.result()

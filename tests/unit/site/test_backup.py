@@ -310,6 +310,17 @@ def test_a_store_without_readable_backups(new_cloud: NewCloud, reply: Reply, rea
     assert reason in reasons(cloud.site.run(site.list_backups()))
 
 
+def test_the_backups_of_a_cloud_without_virtual_ips_stay_readable(new_cloud: NewCloud) -> None:
+    """Release 0.1.0 saved such a cloud if it had Galera and Ceph. A new backup needs its conversion."""
+    cloud = new_cloud()
+    del cloud.site.nr.inventory.hosts["control1"].data["loadbalancer"]["public"]
+    with pytest.raises(UsageError, match=r"site\.convert_cloud"):
+        cloud.site.run(site.backup())
+    assert cloud.site.changes == []
+    for command in (site.list_backups(), site.verify_backups()):
+        assert OLD.label in cloud.site.run(command).answer
+
+
 def test_the_drill(new_cloud: NewCloud) -> None:
     """It finds damaged data, and a backup that has lost a part."""
     cloud = new_cloud()

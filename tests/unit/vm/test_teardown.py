@@ -36,8 +36,8 @@ def test_logical_pool_with_volumes_stays() -> None:
     volumes: list[str] = []
     pool.listAllVolumes.return_value = volumes
     pool.refresh.side_effect = lambda: volumes.append("swap")  # libvirt does not know yet what lvcreate has made
-    _remove_pool("vg")(link)
+    _remove_pool(link, name="vg")
     assert not pool.destroy.called
     pool.refresh.side_effect = volumes.clear
-    _remove_pool("vg")(link)
+    _remove_pool(link, name="vg")
     assert (pool.destroy.called, pool.undefine.called, pool.delete.called) == (True, True, False)
