@@ -30,7 +30,7 @@ def command(args: Namespace) -> int:
             print_line(f"{run}  {summaries[run]}" if run in summaries else _line(run))
         return 0
     if args.site:
-        return _write_site(args.site, known)
+        return _write_pages(args.site, known)
     run = resolve_run(args.run, known)
     if not _has_report(run):
         return _show_events(run, args)
@@ -55,7 +55,7 @@ def list_known_runs(inventory: str, name: str | None) -> list[str]:
     return known if is_known else history.list_runs()
 
 
-def _write_site(folder: str, known: list[str]) -> int:
+def _write_pages(folder: str, known: list[str]) -> int:
     """Write the history as pages. Files that are up to date are not written."""
     reported = [run for run in known if _has_report(run)]
     create_folder(folder)

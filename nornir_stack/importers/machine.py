@@ -1,11 +1,12 @@
 """Read a machine that is to become a cloud."""
 
-from __future__ import annotations
-
 import math
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from nornir.core.task import Task
 
 from nornir_stack.commands import read_script, sh
 from nornir_stack.errors import ConnectError
@@ -13,20 +14,12 @@ from nornir_stack.execution.host_runner import survey
 from nornir_stack.importers.temporary import open_temporary
 from nornir_stack.inventory.writer import InventoryData
 from nornir_stack.node import Node
+from nornir_stack.results.task_result import Result
 from nornir_stack.selection.selectors import all_hosts
-from nornir_stack.tasks.networking.state.observe import read_network
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, read_network
 from nornir_stack.tasks.networking.uplink_settings import can_join_bridge, dhcp_addresses, list_wireless_nics
-from nornir_stack.tasks.vm.hypervisor.kvm import read_kvm
+from nornir_stack.tasks.vm.hypervisor.kvm import KvmState, read_kvm
 from nornir_stack.tasks.vm.hypervisor.network_check import find_firewall
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir.core.task import Task
-
-    from nornir_stack.results.task_result import Result
-    from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
-    from nornir_stack.tasks.vm.hypervisor.kvm import KvmState
 
 _READ = read_script("machine.sh")
 _KIB_PER_GIB = 1 << 20

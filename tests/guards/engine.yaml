@@ -4,20 +4,20 @@ dangerous:
     tests:
       - tests/unit/execution/test_safety_rules.py
       - tests/unit/file_tasks/test_attempts.py
-      - tests/unit/test_changes.py
-      - tests/unit/test_changes_recent.py
+      - tests/unit/changes/test_gate.py
+      - tests/unit/changes/test_recent.py
       - tests/unit/test_promises.py
     rules: [_is_dry_run, ChangeGate.read, ChangeGate.recent]
     survivors:
       "ChangeGate.recent: no operand: self.pending": The pending change has also discarded all earlier answers.
   nornir_stack/changes/deadlines.py:
     danger: Keeps a late or interrupted thread from changing its host.
-    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/test_changes.py, tests/unit/test_promises.py]
+    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/changes/test_gate.py, tests/unit/test_promises.py]
     rules: [Deadline.with_timeout, Deadline.check, Deadline.check_finished]
   nornir_stack/node/commands.py:
     danger: Runs commands that can cut the connection.
     tests:
-      - tests/unit/test_changes.py
+      - tests/unit/changes/test_gate.py
       - tests/unit/rollback/test_apply_guards.py
       - tests/unit/execution/test_peers.py
       - tests/unit/execution/test_turns.py
@@ -26,7 +26,7 @@ dangerous:
     rules: [BaseNode.wait_for_turn]
   nornir_stack/node/files.py:
     danger: Overwrites and deletes files.
-    tests: [tests/unit/test_changes.py, tests/unit/test_node.py, tests/unit/test_foreign_files.py, tests/unit/test_promises.py]
+    tests: [tests/unit/changes/test_gate.py, tests/unit/test_node.py, tests/unit/test_foreign_files.py, tests/unit/test_promises.py]
     rules: [FileNode.remove_file]
   nornir_stack/file_tasks/tree/comparison.py:
     danger: Decides which entries of a folder are replaced or deleted.
@@ -53,11 +53,11 @@ dangerous:
     rules: [_Calls.call, _Calls.give_turns]
   nornir_stack/chains/run.py:
     danger: Starts the stages of a chain function.
-    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/test_chain_functions.py, tests/unit/test_engine_rules.py]
+    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/chains/test_functions.py, tests/unit/execution/test_engine_rules.py]
     rules: [Run.ask, Run.include, Run._end_decision]
   nornir_stack/chains/cluster.py:
     danger: Bootstraps a user's cluster, and restarts its members.
-    tests: [tests/unit/test_cluster.py]
+    tests: [tests/unit/chains/test_cluster.py]
     rules: [MemberState.has_started, forming_blockers, barrier_problems]
     survivors:
       "forming_blockers: no filter: states[host].problem": The refusal only gets longer.
@@ -73,19 +73,19 @@ dangerous:
     tests: [tests/unit/execution/test_peers.py, tests/unit/execution/test_turns.py]
   nornir_stack/execution/host_tasks.py:
     danger: Repeats a task that has failed, and hides the failures of a dry run.
-    tests: [tests/unit/execution/test_host_tasks.py, tests/unit/execution/test_safety_rules.py, tests/unit/test_chain.py]
+    tests: [tests/unit/execution/test_host_tasks.py, tests/unit/execution/test_safety_rules.py, tests/unit/chains/test_chain.py]
     rules: [HostTasks.run, HostTasks._run_with_retries, _can_retry, downgrade_dry_run_failures]
   nornir_stack/execution/chain_run.py:
     danger: Decides whether a chain goes on to the next step.
     tests: &chain_tests
       - tests/unit/execution/test_safety_rules.py
-      - tests/unit/test_engine_rules.py
-      - tests/unit/test_chain_functions.py
+      - tests/unit/execution/test_engine_rules.py
+      - tests/unit/chains/test_functions.py
       - tests/unit/execution/test_peers.py
       - tests/unit/execution/test_background.py
       - tests/unit/execution/test_turns.py
       - tests/unit/test_promises.py
-      - tests/unit/test_chain.py
+      - tests/unit/chains/test_chain.py
     rules: [run_step, end_decision]
   nornir_stack/execution/stage_run.py:
     danger: Decides whether a stage goes on to the next batch or turn.
@@ -109,13 +109,13 @@ dangerous:
     danger: Decides whether a check passes, and what may run in the background.
     tests:
       - tests/unit/execution/test_safety_rules.py
-      - tests/unit/test_engine_rules.py
-      - tests/unit/test_chain_functions.py
+      - tests/unit/execution/test_engine_rules.py
+      - tests/unit/chains/test_functions.py
       - tests/unit/execution/test_background.py
       - tests/unit/test_promises.py
-      - tests/unit/test_chain.py
+      - tests/unit/chains/test_chain.py
     rules: [Check.judge, Stage.__post_init__, Stage.interrupts_hosts, _batch_size]
   nornir_stack/redaction/masking.py:
     danger: Keeps secrets out of reports, and decides which files others must not read.
-    tests: [tests/unit/test_redaction.py, tests/unit/test_secret.py, tests/unit/remote_files/test_secret_files.py]
+    tests: [tests/unit/redaction/test_masking.py, tests/unit/test_secret.py, tests/unit/remote_files/test_secret_files.py]
     rules: [contains_secret, redact_data, redact_line, _is_secret, redact_lines, _redact_key_line, _redact_removed]

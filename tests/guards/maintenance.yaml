@@ -7,7 +7,7 @@ dangerous:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
       - tests/unit/maintenance/test_outage.py
-      - tests/unit/test_cluster.py
+      - tests/unit/chains/test_cluster.py
   tasks/maintenance/patching/plan.py:
     danger: Decides which hosts are patched, and in which order.
     tests:
@@ -19,7 +19,7 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
-      - tests/unit/test_cluster.py
+      - tests/unit/chains/test_cluster.py
   tasks/galera/steps/upkeep.py:
     danger: Drains, stops and restarts a member for its upgrade.
     tests:

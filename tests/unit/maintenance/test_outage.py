@@ -25,13 +25,13 @@ from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.vm.hypervisor.guests import LIST_VMS
+from tests.unit.chains.test_cluster import KV
 from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.members import GALERA, MEMBERS, Members
 from tests.unit.maintenance.models import Systemd, note_task, run_script, stand_in
 from tests.unit.maintenance.test_patch_guards import OPENSSL, Updates
 from tests.unit.scripted import Reply, reasons
-from tests.unit.test_cluster import KV
 
 if TYPE_CHECKING:
     from pathlib import Path
