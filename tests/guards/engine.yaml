@@ -105,9 +105,11 @@ dangerous:
     danger: Keeps other runs away, and decides whether an interruption stops the run.
     tests: *chain_tests
     rules: [RunContext.is_stopping]
+    survivors:
+      "RunContext.lock: no call: interruption.wait(random.uniform(MIN_PAUSE, MAX_PAUSE))": Only a pause between two attempts.
   nornir_stack/execution/chain_parts.py:
     danger: Decides whether a check passes, and what may run in the background.
-    tests:
+    tests: &part_tests
       - tests/unit/execution/test_safety_rules.py
       - tests/unit/execution/test_engine_rules.py
       - tests/unit/chains/test_functions.py
@@ -115,6 +117,12 @@ dangerous:
       - tests/unit/test_promises.py
       - tests/unit/chains/test_chain.py
     rules: [Check.judge, Stage.__post_init__, Stage.interrupts_hosts, _batch_size]
+  nornir_stack/chains/chain.py:
+    danger: Accepts the parts of a chain. A check among them would never run.
+    tests: *part_tests
+  nornir_stack/chains/functions.py:
+    danger: Accepts the function of a chain. The body of a coroutine or generator would never run.
+    tests: *part_tests
   nornir_stack/redaction/masking.py:
     danger: Keeps secrets out of reports, and decides which files others must not read.
     tests: [tests/unit/redaction/test_masking.py, tests/unit/test_secret.py, tests/unit/remote_files/test_secret_files.py]
