@@ -65,9 +65,9 @@ def install(
 
 def send_pieces(host: HostFiles, path: str, then: FileState, read_piece: Callable[[int, int], bytes]) -> None:
     """Send what the stage of a file lacks of the content `then`. `read_piece` takes an offset and a size."""
-    receive = sh(file_commands.RECEIVE_PIECE, path, then.sha256, label=f"send a piece of {path}")
 
     def append(piece: bytes) -> int:
+        receive = sh(file_commands.RECEIVE_PIECE, path, then.sha256, str(len(piece)), label=f"send a piece of {path}")
         return int(host.send(replace(receive, stdin=piece, is_piece=True)).text)
 
     arrived = append(b"")

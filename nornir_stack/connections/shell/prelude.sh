@@ -95,10 +95,21 @@ _run_streamed() {
     } || exit 1
 }
 
-# _run_piece MARK SIZE WORD...: as _run_streamed, but the command starts immediately. If not all bytes were read, the shell must end.
+# _run_piece MARK WORD...: run a command that reads its bytes directly from the shell's stdin, as they arrive. The mark follows them.
+# If that is not the next line, nothing more may count as a script. The client then leaves this shell, as after background writers.
 _run_piece() {
     echo "${1}b"
-    { { dd bs=64K iflag=count_bytes,fullblock count="$2" status=none && read -r _; } || kill -KILL $$; } | _run_with_stdin "$@"
+    _mark=$1
+    shift
+    # shellcheck disable=SC2086  # several words
+    { (trap - $_signals; exec setsid -- "$@") <&3 3<&- & } 3<&0
+    wait $! 2>/dev/null
+    _code=$?
+    if [ "$_code" != 0 ] || ! read -r _found || [ "$_found" != "$_mark" ]; then
+        _end "$_mark" "$_code" 1
+        exec cat >/dev/null
+    fi
+    _end "$_mark" 0 0
 }
 
 # _run_with_stdin MARK SIZE WORD...: what the command does not read is drained, because the shell would take the rest for a script.

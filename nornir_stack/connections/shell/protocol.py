@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 # until it is complete. Shorter stdin is part of the script. This is less than a pipe holds, so a command that reads nothing
 # cannot block.
 INLINE_STDIN = 16 * 1024
-STDIN_END = b"\n"  # follows a long stdin. `_run_streamed` in prelude.sh waits for it.
 PRELUDE = read_script("prelude.sh")
 
 _NOT_PLAIN = re.compile(rb"[^ -~\n]|\\")
@@ -45,12 +44,13 @@ def nonce() -> str:
 def command_script(argv: Sequence[str], stdin: bytes, mark: str, *, is_piece: bool = False) -> bytes:
     """Return the script that runs a command once.
 
-    If `stdin` is longer than INLINE_STDIN, write it as soon as `Reply.began` is true, followed by STDIN_END.
+    If `stdin` is longer than INLINE_STDIN, write it as soon as `Reply.began` is true, followed by `Reply.end_of_stdin`.
     """
     words = " ".join(map(shlex.quote, argv)).encode("utf-8", "surrogateescape")
     if len(stdin) > INLINE_STDIN:
-        function = b"_run_piece" if is_piece else b"_run_streamed"
-        return b"{ %s %s %d %s\n}\n" % (function, mark.encode(), len(stdin), words)
+        if is_piece:
+            return b"{ _run_piece %s %s\n}\n" % (mark.encode(), words)
+        return b"{ _run_streamed %s %d %s\n}\n" % (mark.encode(), len(stdin), words)
     call = b"( trap - $_signals; exec $_session %s )" % words
     given = b"printf %%b '%s' | %s" % (_escape(stdin), call) if stdin else call + b" </dev/null"
     return b"{ %s & _wait %s $!\n}\n" % (given, mark.encode())
@@ -89,6 +89,7 @@ class Reply:
         self._sink = sink
         self.is_too_long = False
         self._begin, self._end = f"{mark}b\n".encode(), f"{mark}e".encode()
+        self.end_of_stdin = f"{mark}\n".encode()
         self._buffers = (bytearray(), bytearray())
         self._searched = [0, 0]
         self._ended = [False, False]

@@ -6,7 +6,7 @@ import re
 import threading
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from nornir_stack.connections.shell.protocol import PRELUDE, STDIN_END, Reply, nonce, shell_script
+from nornir_stack.connections.shell.protocol import PRELUDE, Reply, nonce, shell_script
 from nornir_stack.errors import AuthenticationError, ConnectError, ConnectReason
 from nornir_stack.redaction.masking import redact
 from nornir_stack.secret import Secret, reveal
@@ -196,7 +196,7 @@ class Session:
             stdin, self._pending.stdin = memoryview(self._pending.stdin), b""
             for at in range(0, len(stdin), _PIECE):
                 self._process.write(stdin[at : at + _PIECE])
-            self._process.write(STDIN_END)
+            self._process.write(reply.end_of_stdin)
         return done
 
     def _received(self, data: bytes, stderr: bool) -> None:

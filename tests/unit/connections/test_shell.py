@@ -179,7 +179,7 @@ def test_stdin_that_is_not_read_does_not_reach_the_shell(shell: ShellConnection,
 def test_the_shell_survives_a_piece(shell: ShellConnection) -> None:
     """The command may read all of the piece, fail before its end, or be ended."""
     piece = bytes(range(256)) * 4001
-    assert shell.run(Command(("cat",), piece, is_piece=True), timeout=60).out == piece
+    assert shell.run(Command(("head", "-c", str(len(piece))), piece, is_piece=True), timeout=60).out == piece
     assert shell.run(Command(("false",), piece, is_piece=True), timeout=60).exit_code == 1
     with pytest.raises(TimedOutError, match="was ended"):
         shell.run(Command(("sleep", "60"), piece, is_piece=True), timeout=0.2)

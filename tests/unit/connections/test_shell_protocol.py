@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.commands import Command, command, sh
-from nornir_stack.connections.shell.protocol import INLINE_STDIN, PRELUDE, STDIN_END, command_script, nonce, shell_script
+from nornir_stack.connections.shell.protocol import INLINE_STDIN, PRELUDE, Reply, command_script, nonce, shell_script
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.secret import reveal
 
@@ -70,7 +70,7 @@ def test_a_command_waits_for_its_whole_stdin(shell: list[str], arrived: int, tmp
     script = command_script(sh('cat >"$1"', str(path)).argv, DATA, mark)
     sent(shell, script, mark, DATA[:arrived])
     assert not path.exists()
-    sent(shell, script, mark, DATA + STDIN_END)
+    sent(shell, script, mark, DATA + Reply(mark).end_of_stdin)
     assert path.read_bytes() == DATA
 
 
@@ -118,10 +118,10 @@ def test_the_beginning_of_a_piece_arrives(shell: list[str], tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda words: words[0])
-@pytest.mark.parametrize("before", ["", "dd() { return 1; }\n"], ids=["unread", "dd fails"])
-def test_a_piece_never_runs_as_a_script(shell: list[str], before: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("reader", ["true", "false", "head -c 5"])
+def test_a_piece_never_runs_as_a_script(shell: list[str], reader: str, tmp_path: Path) -> None:
     mark, piece = nonce(), f"\n: >{tmp_path}/ran\n".encode() * 300
-    script = before.encode() + command_script(("true",), piece, mark, is_piece=True)
+    script = command_script(reader.split(), piece, mark, is_piece=True)
     with suppress(BrokenPipeError):
-        sent(shell, script, mark, piece + STDIN_END)
+        sent(shell, script, mark, piece + Reply(mark).end_of_stdin)
     assert list(tmp_path.iterdir()) == []
