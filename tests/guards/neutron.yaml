@@ -29,7 +29,7 @@ dangerous:
     tests: [tests/unit/openstack/neutron/test_network_node.py, tests/unit/openstack/test_systems.py]
   tasks/openstack/existing/network_driver.py:
     danger: Refuses a change of the network driver, which would disconnect all instances.
-    tests: [tests/unit/openstack/neutron/test_network_node.py]
+    tests: [tests/unit/openstack/neutron/test_network_node.py, tests/unit/openstack/test_refused_clouds.py]
   tasks/openstack/neutron/ovn.py:
     danger: Connects Open vSwitch to another controller, and replaces its certificate.
     tests: [tests/unit/openstack/neutron/test_network_node.py]

@@ -246,6 +246,7 @@ dangerous:
   tasks/openstack/existing/shape.py:
     danger: Refuses a change of shape, which would lose networks, images, disks or queues.
     tests:
+      - tests/unit/openstack/test_refused_clouds.py
       - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_firewall.py
       - tests/unit/openstack/test_deploy.py

@@ -53,7 +53,7 @@ class Cloud:
         for name, address in ADDRESSES.items():
             data[name] = {"openstack": {**secrets, "address": address, **(openstack or {})}, **settings}
         self.site = scripted(fleet({"controller": ["ctl"], "cloud": ["cloud1"], **(roles or {})}, data))
-        if virtual_ips:
+        if virtual_ips and "ctl" in self.site.nr.inventory.hosts:
             add_virtual_ips(self.site.nr, "10.0.0.100", "10.0.1.100")
             self.site["ctl"].answer(VIRTUAL_IP_STATE, "haproxy\npresent")
         self.services = {"keystone": "identity"}

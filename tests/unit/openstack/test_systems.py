@@ -124,17 +124,21 @@ def test_a_known_node_that_was_reinstalled_with_debian_12_is_refused(scripted: S
     assert f"n2 has debian 12. {REMEDY}" in with_debian_12(scripted, "n2").refusal(add_n2(monkeypatch, ComputeNode("n2", "id")))
 
 
-@pytest.mark.parametrize(("old", "installation"), [(("c1", "n2"), []), ((), ["n2: network_node", "n2: compute_node"])])
+@pytest.mark.parametrize(
+    ("old", "installation"),
+    [(("c1", "n2"), []), ((), ["n2: hosts_file", "n2: trust_authority", "n2: network_node", "n2: compute_node"])],
+)
 def test_a_drained_node_of_an_older_cloud_returns_without_an_installation(
     scripted: Script, monkeypatch: pytest.MonkeyPatch, old: tuple[str, ...], installation: list[str]
 ) -> None:
     """maintenance.patch needs nova.drain_node and nova.add_node in older clouds too."""
-    for name in ("network_node", "compute_node", "discover_hosts", "enable_node"):
+    for name in ("hosts_file", "trust_authority", "network_node", "compute_node", "discover_hosts", "enable_node"):
         monkeypatch.setattr(nodes, name, note_task(name))
     monkeypatch.setattr(nodes, "agent_status", lambda task: Node(task).result(()))
     monkeypatch.setattr(nodes, "agent_problems", lambda *_, **__: [])
     site = with_debian_12(scripted, *old)
     for name in ("c1", "n1", "n2", "s1"):
         has_firewall(site[name], monkeypatch)
+    site["n2"].answer("systemctl is-enabled")
     assert site.run(add_n2(monkeypatch, ComputeNode("n2", "id"))).ok
     assert site.changes == [*installation, "c1: discover_hosts", "cloud1: enable_node n2"]

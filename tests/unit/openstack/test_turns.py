@@ -33,7 +33,7 @@ class Members:
     """
 
     def __init__(self, scripted: Script, *names: str) -> None:
-        self.site = scripted(cloud_fleet({"controller": list(names)}, {}))
+        self.site = scripted(cloud_fleet({"controller": list(names)}, virtual_ips=False))
         self.names = names
         self.stale, self.down, self.fragile = set(names), set[str](), set[str]()
         for name in names:
@@ -101,7 +101,7 @@ def test_no_member_restarts_while_another_is_down(scripted: Script) -> None:
 
 def test_a_service_that_does_not_answer_keeps_its_other_copies_running(scripted: Script) -> None:
     """c3 does not have the service yet, which does not delay c1."""
-    site = scripted(cloud_fleet({"controller": ["c1", "c2", "c3"]}, {}))
+    site = scripted(cloud_fleet({"controller": ["c1", "c2", "c3"]}, virtual_ips=False))
 
     def answers(task: Task) -> Result[bool]:
         return Node(task).result(task.host.name == "c1")

@@ -52,7 +52,7 @@ def cloud(monkeypatch: pytest.MonkeyPatch) -> MemoryCloud:
 def site(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
     """Return a cloud that has the physical network `old`. The bridge of the new one exists already."""
     data = {"cloud1": {"neutron": {"provider_networks": {"public": PUBLIC}}}}
-    site = scripted(cloud_fleet({"controller": ["c1"], "network": ["n1", "n2"]}, data))
+    site = scripted(cloud_fleet({"controller": ["c1"], "network": ["n1", "n2"]}, data, virtual_ips=False))
     Units(site["c1"], "neutron-api").configure(ML2_CONF, "[ml2_type_flat]\nflat_networks = old\n")
     site["c1"].answer(LISTENERS, "LISTEN 0 128 *:9696 *:*\n----\n")
     monkeypatch.setattr("nornir_stack.tasks.openstack.service_probe.http_get", lambda *_: ProbeResult("network"))

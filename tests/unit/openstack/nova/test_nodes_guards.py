@@ -52,7 +52,7 @@ def cloud(monkeypatch: pytest.MonkeyPatch) -> ComputeCloud:
 
 
 def build(scripted: Script, **roles: list[str]) -> Site:
-    site = scripted(cloud_fleet({**ROLES, **roles}))
+    site = scripted(cloud_fleet({**ROLES, **roles}, virtual_ips="controller" not in roles))
     for name in ("n1", "n2"):
         script_compute_node(site[name], "nova-compute", "neutron-openvswitch-agent", "ceilometer-agent-compute")
         site[name].files[COMPUTE_CONF] = "[DEFAULT]\ncompute_driver = libvirt.LibvirtDriver\n"
