@@ -15,7 +15,7 @@ from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, get_topol
 from nornir_stack.tasks.openstack.upkeep.instances import reboot_failed_instances
 from nornir_stack.tasks.site.backups.catalog import DATABASES, DISK, FILES, Backup, Manifest, choose_backup, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
-from nornir_stack.tasks.site.backups.files import OLD_SYSTEM, fetch_databases, restore_files
+from nornir_stack.tasks.site.backups.files import OLD_SYSTEM, check_saved_driver, fetch_databases, restore_files
 from nornir_stack.tasks.site.backups.host_state import (
     BEGUN,
     HAS_DATABASES,
@@ -78,6 +78,11 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     chosen = _choose_whole_backup(run, states, backup or begun_label(states))
     manifest = read_from(run, store.manager, bind(backup_manifest, backup=chosen), name="manifest")
     _check_hosts(run, states, chosen, manifest)
+    controller_files = FILES + manifest.controller
+    has_files = manifest.controller in states and states[manifest.controller].restore_phase == HAS_DATABASES
+    if controller_files in chosen.parts and not has_files:
+        saved_driver = bind(check_saved_driver, snapshot=chosen.parts[controller_files])
+        run.read(saved_driver, hosts(store.manager), name="network driver").require_all()
     run.explain([f"Restore from {store} the backup {describe_backup(chosen)}."])
 
     deploy_machines(run, untried_kvm)

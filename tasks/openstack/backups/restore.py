@@ -1,16 +1,24 @@
 """What OpenStack needs before and after its data return from a backup."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from nornir.core.inventory import Inventory
 
-from nornir_stack import Run, bind, hosts
+from nornir_stack import Node, Run, bind, hosts
 from nornir_stack.tasks.openstack.ceph.pools import ceph_pools, ceph_users
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
+from nornir_stack.tasks.openstack.existing.network_driver import ml2_driver, require_same_driver
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.openstack.neutron.ovn_sync import forget_old_databases
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK
+from nornir_stack.tasks.openstack.services.neutron import ML2_CONF
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK, get_topology
 from nornir_stack.tasks.system.services import service
+
+
+def require_saved_driver(node: Node, read_saved: Callable[[str], str]) -> None:
+    """Raise RefusedError if a backup is from a cloud with another network driver. `read_saved` returns a file of its controller."""
+    declared = get_topology(node.task.nornir.inventory).network_driver
+    require_same_driver(node, declared, ml2_driver(read_saved(ML2_CONF)))
 
 
 def create_pools(run: Run) -> None:

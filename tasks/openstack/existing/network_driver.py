@@ -10,14 +10,14 @@ from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF
 def require_server_driver(node: Node, declared: str) -> None:
     """Raise RefusedError if the controller cannot have the declared driver."""
     files = (node.read_file(path, ignore_pending=True) or "" for path in (NEUTRON_CONF, ML2_CONF))
-    _require_driver(node, declared, server_driver(*files))
+    require_same_driver(node, declared, server_driver(*files))
 
 
 def require_node_driver(node: Node, declared: str) -> None:
     """Raise RefusedError if a network or compute node cannot have the declared driver."""
     other, unit = ("openvswitch", OVS_AGENT) if declared == "ovn" else ("ovn", OVN_HOST)
     enabled = node.read("systemctl", "is-enabled", f"{unit}.service", exit_codes=None, ignore_pending=True).text == "enabled"
-    _require_driver(node, declared, other if enabled else "")
+    require_same_driver(node, declared, other if enabled else "")
 
 
 def server_driver(neutron_conf: str, ml2_conf: str) -> str:
@@ -28,6 +28,11 @@ def server_driver(neutron_conf: str, ml2_conf: str) -> str:
     database = "".join(get_values(neutron_conf, "database", "connection")[-1:])
     if not database or database.startswith("sqlite"):
         return ""
+    return ml2_driver(ml2_conf)
+
+
+def ml2_driver(ml2_conf: str) -> str:
+    """Return the driver that this ml2_conf.ini names."""
     drivers = "".join(get_values(ml2_conf, "ml2", "mechanism_drivers")[-1:])
     return "ovn" if "ovn" in map(str.strip, drivers.split(",")) else "openvswitch"
 
@@ -42,7 +47,8 @@ def agent_driver_blockers(switch_agent: str, binaries: Collection[str]) -> list[
     return []
 
 
-def _require_driver(node: Node, declared: str, present: str) -> None:
+def require_same_driver(node: Node, declared: str, present: str) -> None:
+    """Raise RefusedError if the cloud has another driver than the declared one. An empty `present` means none yet."""
     if present not in {"", declared}:
         raise RefusedError(f"{node.name}: {_describe_other_driver(present)}")
 

@@ -12,6 +12,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.galera.backups.catalog import FOLDER as GALERA_FOLDER
 from nornir_stack.tasks.galera.backups.embedded import manifest_problem
+from nornir_stack.tasks.openstack.backups.restore import require_saved_driver
 from nornir_stack.tasks.openstack.backups.saved_files import service_files
 from nornir_stack.tasks.site.backups.catalog import DATABASES, FILES, SYSTEM, Identity
 from nornir_stack.tasks.site.backups.store import read_stored_file, run_restic
@@ -74,6 +75,13 @@ def restore_files(task: Task, *, parts: Mapping[str, str]) -> Result[None]:
         options = ("--touch", rf"--transform=s,^{_COPIES.lstrip('/')}/\(.\),\1,")
         run_restic(node, _UNPACK, files, "/", *options, description="restore the files of the services")
         node.run_task(remove_work_folder)
+    return node.result()
+
+
+def check_saved_driver(task: Task, *, snapshot: str) -> Result[None]:
+    """Check that the files of a controller in this snapshot have the declared network driver."""
+    node = Node(task)
+    require_saved_driver(node, partial(read_stored_file, node, snapshot, label="read the network driver of the backup"))
     return node.result()
 
 

@@ -99,6 +99,7 @@ class SavedCloud:
             host.answer(LIST_BACKUPS, lambda _: Reply(exit_code=10) if self.stored is None else json.dumps(self.stored))
             host.answer("read the manifest", lambda _: self.manifest.as_json())
             host.answer("read the description of the databases", lambda _: galera_manifest(self.manifest.database_backup))
+            host.answer("read the network driver of the backup", "[ml2]\nmechanism_drivers = ovn\n")
             host.answer("read the part")
             host.answer("list the disks", lambda _: "".join(f"{disk}\n" for disk in self.disks))
             host.answer("find the snapshots of a backup")

@@ -110,6 +110,12 @@ def test_a_compute_node_that_was_down_gets_its_identity(cloud: SavedCloud) -> No
     assert cloud.site["host1"].files[COMPUTE_ID] == f"{uuid}\n"
 
 
+def test_the_backup_of_a_cloud_with_another_driver_is_not_restored(cloud: SavedCloud) -> None:
+    cloud.site["host1"].answer("read the network driver of the backup", "[ml2]\nmechanism_drivers = openvswitch\n")
+    assert "Add the line 'network_driver: openvswitch'" in reasons(cloud.site.run(site.restore()))
+    assert cloud.changes("deploy_machines", *DATA) == []
+
+
 def test_a_living_cloud_is_refused_before_any_change(cloud: SavedCloud) -> None:
     cloud.site["control1"].answer(READ_HOST, "deployed yes\n")
     assert "a restore never overwrites a cloud" in cloud.site.refusal(site.restore())
