@@ -64,6 +64,7 @@ GATE = {
             "cloud-foundation",
             on_hosts("openstack_clusters site_deploy_cloud_machines openstack_deploy_firewall openstack_keepalive"),
         ),
+        alone("cloud-convert", "site_convert_cloud"),
         alone(
             "cloud-repairs",
             "keystone_freeipa swift_fix_endpoint keystone_endpoint horizon_tune gnocchi_archive_policy"

@@ -1,5 +1,6 @@
 from .backup import backup as backup
 from .change_secret import change_secret as change_secret
+from .convert_cloud import convert_cloud as convert_cloud
 from .deploy_cloud import deploy_cloud as deploy_cloud
 from .deploy_database import deploy_database as deploy_database
 from .list_backups import list_backups as list_backups

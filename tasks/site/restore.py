@@ -44,6 +44,7 @@ from nornir_stack.tasks.site.backups.restore_plan import (
 )
 from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, read_from, require_whole_cloud
 from nornir_stack.tasks.site.backups.store_access import open_store
+from nornir_stack.tasks.site.conversion.old_backup import convert_restored_cloud
 from nornir_stack.tasks.site.deploy_cloud import check_site, deploy_services, deploy_storage
 from nornir_stack.tasks.site.list_backups import read_contents
 from nornir_stack.tasks.vm.hypervisor.cloud_machines import deploy_machines
@@ -153,6 +154,7 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     member = CLOUD_DB.resolve(inventory)[0]
     run.stage("fetch databases", [bind(fetch_databases, snapshot=backup.parts[DATABASES])], hosts(member))
     run.include(_restore_databases(manifest.database_backup))
+    convert_restored_cloud(run)
     run.stage("mark databases", [bind(mark_restore, label=backup.label, phase=HAS_DATABASES)], CONTROLLER)
 
 

@@ -32,6 +32,24 @@ dangerous:
   tasks/site/replace_machine.py:
     danger: Gives up what a lost machine had, and starts its instances on another one.
     tests: [tests/unit/site/test_replace_machine.py]
+  tasks/site/convert_cloud.py:
+    danger: Stops the APIs of a cloud, and decides whether it goes back.
+    tests: [tests/unit/site/test_convert_cloud.py]
+  tasks/site/conversion/preflight.py:
+    danger: Decides whether a conversion may stop the APIs.
+    tests: [tests/unit/site/test_convert_cloud.py]
+  tasks/site/conversion/steps.py:
+    danger: Stops services, bootstraps Galera and OVN, and empties RabbitMQ.
+    tests: [tests/unit/site/test_convert_cloud.py]
+  tasks/site/conversion/way_back.py:
+    danger: Replaces the configuration of a cloud with the saved one.
+    tests: [tests/unit/site/test_convert_cloud.py]
+  tasks/site/conversion/checks.py:
+    danger: Decides whether a converted cloud works.
+    tests: [tests/unit/site/test_convert_cloud.py]
+  tasks/site/conversion/database.py:
+    danger: Changes the endpoints of a cloud.
+    tests: [tests/unit/site/test_convert_cloud.py]
   tasks/site/restore.py:
     danger: Replaces the files and the databases of a cloud.
     tests: [tests/unit/site/test_restore.py]

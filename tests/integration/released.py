@@ -25,8 +25,14 @@ class Release:
         unpack = ["tar", "-x"]
         subprocess.run(unpack, cwd=folder, input=archive, check=True)
 
-    def run(self, inventory: Path, *words: str) -> None:
-        """Run a command, and assert that it succeeds. Python looks for the package in the current folder first."""
+    def run(self, inventory: Path, *words: str, hosts_line: str = "") -> None:
+        """Run a command, and assert that it succeeds. Python looks for the package in the current folder first.
+
+        Only this command sees `hosts_line` in /etc/hosts.
+        """
         command = [sys.executable, "-m", "nornir_stack.cli.main", "run", *words, "-i", str(inventory)]
+        if hosts_line:
+            (self.folder / "hosts").write_text(f"127.0.0.1 localhost\n{hosts_line}\n")
+            command = ["unshare", "--mount", "sh", "-c", 'mount --bind hosts /etc/hosts && exec "$@"', "sh", *command]
         done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout + done.stderr

@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from nornir_stack import Command, Run
     from tests.unit.scripted import Script
 
-STEPS = ("deploy_", "ceph_", "restore ", "fetch", "restore_cluster", "forget_old")
+STEPS = ("convert_", "deploy_", "ceph_", "restore ", "fetch", "restore_cluster", "forget_old")
 DATA = ("restore ", "unpack", "fetch", "restore_cluster")
 
 
@@ -63,6 +63,7 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> 
     for name in ("deploy_machines", "deploy_storage", "deploy_services", "restore_cluster"):
         monkeypatch.setattr(module, name, partial(step, name))
     monkeypatch.setattr(module, "check_site", lambda *_: None)
+    monkeypatch.setattr(module, "convert_restored_cloud", partial(step, "convert_restored_cloud"))
     for name in ("ceph_pools", "ceph_users", "forget_old_databases"):
         stand_in(monkeypatch, getattr(restore, name), note_task(name))
     stand_in(monkeypatch, restore.service, lambda task, **_: note_task("stop nova")(task))
@@ -94,6 +95,7 @@ def test_all_data_are_in_place_before_a_service_starts(cloud: SavedCloud) -> Non
         "forget_old_databases",
         "fetch",
         "restore_cluster",
+        "convert_restored_cloud",
         "deploy_services",
     ]
     assert list(dict.fromkeys(steps)) == expected

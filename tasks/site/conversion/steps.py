@@ -1,0 +1,104 @@
+"""The steps that the deployment does not have. Each looks at the host first, so an interrupted conversion can repeat them."""
+
+from nornir.core.task import Task
+
+from nornir_stack import Node, Result, read_script, settings_of, sh
+from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.galera.setup.certificates import is_managed, write_certificates
+from nornir_stack.tasks.galera.setup.install import install_packages, write_config
+from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, write_member_certificates
+from nornir_stack.tasks.openstack.proxies.https import SITE, read_site_names
+from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, Topology, get_topology
+from nornir_stack.tasks.site.conversion.old_cloud import MARIADB_CONF, SAVE
+from nornir_stack.tasks.site.conversion.proposal import DATADIR
+from nornir_stack.tasks.system.authority import new_authority
+
+_STOP = 'systemctl list-units --all --state=loaded --plain --no-legend "$@" | cut -d " " -f 1 | xargs -r systemctl stop'
+_ACT_ON_SAVED = read_script("act_on_saved_units.sh")
+_EMPTY_RABBITMQ = read_script("empty_rabbitmq.sh")
+CLOSE_OVN = read_script("close_ovn.sh")
+
+
+def list_servers(node: Node) -> list[str]:
+    """List the units of this host that have the ports of HAProxy, use the databases, or cache their rows. No instance needs them."""
+    units = []
+    if CONTROLLER.matches(node.host):
+        topology = get_topology(node.task.nornir.inventory)
+        units += ["apache2", "memcached"]
+        for service in topology.services:
+            units += [*service.units, *service.driver_units(topology)]
+    if STORAGE.matches(node.host):
+        units += ["swift-proxy", "cinder-volume", "cinder-backup"]
+    return [f"{unit}.service" for unit in units]
+
+
+def stop_servers(task: Task) -> Result[None]:
+    """Stop the APIs and their workers. The agents of the nodes keep running."""
+    node = Node(task)
+    if units := list_servers(node):
+        node.change(sh(_STOP, *units), description="stop the APIs and their workers", idempotent=True)
+    return node.result()
+
+
+def start_units(task: Task) -> Result[None]:
+    """Start the stopped units that the deployment has left out, such as an Apache that others use."""
+    node = Node(task)
+    if units := list_servers(node):
+        act_on_saved_units(node, "start", units)
+    return node.result()
+
+
+def act_on_saved_units(node: Node, verb: str, units: list[str]) -> None:
+    """Start or restart those of these units that ran before the conversion."""
+    node.change(sh(_ACT_ON_SAVED, SAVE, verb, *units), description=f"{verb} the services that ran before", idempotent=True)
+
+
+def bootstrap_galera(task: Task) -> Result[None]:
+    """Start the controller's MariaDB as a Galera cluster of one, with the data where they are.
+
+    `galera.deploy` refuses data without a cluster UUID, because it cannot compare them. Here the only member has the only copy.
+    """
+    node = Node(task)
+    if node.file_state(f"{DATADIR}/grastate.dat"):
+        return node.result()
+    install_packages(task)
+    node.change("systemctl", "stop", "mariadb.service", idempotent=True)
+    node.remove_file(MARIADB_CONF)
+    if is_managed(settings_of(node.host, Galera)):
+        write_certificates(task, authority=new_authority())
+    write_config(task)
+    node.change("galera_new_cluster")
+    return node.result()
+
+
+def remove_old_site(task: Task) -> Result[None]:
+    """Remove Apache's old site, whose names the deployment would want to keep."""
+    node = Node(task)
+    names = read_site_names(node)
+    if names and names.internal != get_topology(task.nornir.inventory).internal_host:
+        node.remove_file(SITE)
+    return node.result()
+
+
+def empty_rabbitmq(task: Task) -> Result[None]:
+    """Set the data of the old RabbitMQ aside. The services now declare quorum queues under the names of its classic queues."""
+    node = Node(task)
+    node.change(sh(_EMPTY_RABBITMQ), description="set the data of the old RabbitMQ aside", idempotent=True)
+    return node.result()
+
+
+def has_ovn(topology: Topology) -> bool:
+    """Tell whether the controller has OVN's databases."""
+    return topology.runs_instances and topology.network_driver == "ovn"
+
+
+def cluster_ovn(task: Task) -> Result[None]:
+    """Restart OVN's databases as clusters of one. ovn-ctl keeps their rows, and the chassis keep their flows meanwhile."""
+    node = Node(task)
+    topology = get_topology(task.nornir.inventory)
+    if has_ovn(topology):
+        old_listeners = ("ptcp:6641:127.0.0.1", "ptcp:6642:127.0.0.1", f"pssl:6642:{topology.address}")
+        write_member_certificates(node)
+        bootstrap_ovn(task)
+        node.change(sh(CLOSE_OVN, *old_listeners), description="remove the old listeners of OVN", idempotent=True)
+    return node.result()
