@@ -29,9 +29,9 @@ from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer,
 from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT, public_route, remove_address
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
-from nornir_stack.tasks.system.own_files import read_own_file, write_own_file
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.present_state import observe
+from nornir_stack.tasks.system.present_state import find_text, observe
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.units import write_drop_in
 
@@ -74,7 +74,7 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
         node.run_task(open_to_peers, peers=sorted(pair.peers.values()))
     node.run_task(packages, present=[*get_family(node).packages_of("keepalived"), "socat"], no_start=True)
     _write_scripts(node, mine, pair, probe)
-    before = read_own_file(node, CONFIG)
+    before = find_text(node, CONFIG)
     if before is None and not node.dry_run:  # the package has the folder, but a cleanup may have deleted it
         node.make_directory(CONFIG.rpartition("/")[0])
     write_own_file(node, CONFIG, text, mode="0600")
@@ -153,7 +153,7 @@ def open_to_peers(task: Task, *, peers: Sequence[str]) -> Result[None]:
 def probe_network(node: Node, pair: VrrpPair) -> VrrpProbe:
     """Find out which host has the virtual IP, and which virtual routers are in the network."""
     probe = sh(_PROBE, pair.own, pair.virtual, LOADED, *pair.peers.values(), label=f"find the host with {pair.virtual}")
-    return parse_probe(node.read(probe, ignore_pending=True, timeout=_PROBE_SECONDS).stdout)
+    return parse_probe(observe(node, probe, timeout=_PROBE_SECONDS).stdout)
 
 
 @dataclass(frozen=True)

@@ -16,8 +16,7 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
 )
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress, load_balancers
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.own_files import read_own_file
-from nornir_stack.tasks.system.present_state import has_file, observe
+from nornir_stack.tasks.system.present_state import find_text, has_file, observe
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.sysctl import sysctl
 from nornir_stack.tasks.system.units import drop_in_path, write_unit_file
@@ -51,7 +50,7 @@ def virtual_address(task: Task) -> Result[str]:
 
 def remove_keepalived(node: Node) -> None:
     """Remove keepalived if `loadbalancer.keepalived` set it up. The virtual IP is not shared any longer."""
-    written = read_own_file(node, CONFIG)
+    written = find_text(node, CONFIG)
     if written is None or not written.startswith(HEADER):
         return
     unit = get_family(node).unit("keepalived")
@@ -96,7 +95,7 @@ def _add_address(node: Node, address: str, unit: str, text: str) -> None:
 def _write_unit(node: Node, unit: str, text: str) -> bool:
     """Write the file of a unit, and return whether it changed."""
     path = f"{_UNITS}/{unit}"
-    before = read_own_file(node, path)
+    before = find_text(node, path)
     if before is not None and before != text:
         # Stop the unit before its file changes. Afterwards systemd does not know the old address.
         node.change("systemctl", "stop", unit, idempotent=True)

@@ -13,6 +13,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import METRICS_PORT
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.metrics_clients import metrics_clients
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import check_restart, service, service_status
@@ -106,7 +107,7 @@ def install_program(task: Task, program: Program, *, clients: tuple[str, ...], f
     with node.gate.apart():
         packages(task, present=[program.name], no_start=True)  # creates the user who reads the files
     for path, text in (files or {}).items():
-        written.append(node.write_file(path, text, mode="0640", owner="root:prometheus", ignore_pending=True))
+        written.append(write_own_file(node, path, text, mode="0640", owner="root:prometheus"))
     if is_running and (any(written) or is_stale(node, unit, [drop_in, *(files or ())], ignore_pending=True)):
         node.change("systemctl", "daemon-reload", idempotent=True)
         node.change("systemctl", "try-restart", unit, idempotent=True)

@@ -16,7 +16,9 @@ from nornir_stack.tasks.monitoring.server.prometheus_config import (
     render_targets,
 )
 from nornir_stack.tasks.monitoring.targets import PROMETHEUS_PORT
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import observe, read_text
 from nornir_stack.tasks.system.services import reload_service, service, service_status
 
 UNIT = "prometheus.service"
@@ -46,13 +48,13 @@ def prometheus(task: Task) -> Result[str]:
     config = find_config(node.read(sh(_ARGUMENTS, UNIT, label="read the arguments of Prometheus")).lines)
     node.make_directory(f"{FOLDER}/dashboards")
     packages(task, present=["prometheus"], no_start=True)
-    text = add_entries(node.read_file(config, ignore_pending=True) or "", path=f"{node.name}: {config}")
+    text = add_entries(read_text(node, config), path=f"{node.name}: {config}")
     _check_config(node, text)
-    node.write_file(TARGETS_FILE, render_targets(list_targets(task.nornir.inventory)), ignore_pending=True)
+    write_own_file(node, TARGETS_FILE, render_targets(list_targets(task.nornir.inventory)))
     for path in DASHBOARDS:
-        node.write_file(f"{FOLDER}/dashboards/{path.name}", path.read_text(), ignore_pending=True)
+        write_own_file(node, f"{FOLDER}/dashboards/{path.name}", path.read_text())
     files = {f"{FOLDER}/{path.name}": path.read_text() for path in RULES} | {config: text}
-    written = [node.write_file(path, content, ignore_pending=True) for path, content in files.items()]
+    written = [write_own_file(node, path, content) for path, content in files.items()]
     if is_running and (any(written) or _is_stale(node, tuple(files))):
         node.run_task(reload_service, unit=UNIT)
     node.run_task(service, unit=UNIT, state="started", enabled=True)
@@ -72,7 +74,7 @@ def find_config(arguments: Sequence[str]) -> str:
 def _check_config(node: Node, text: str) -> None:
     """Let promtool check a configuration that is not written yet."""
     check = command("promtool", "check", "config", "--syntax-only", "/dev/stdin", stdin=text)
-    done = node.read(check, exit_codes=None, ignore_pending=True)
+    done = observe(node, check, exit_codes=None)
     if not done.ok and not (node.dry_run and done.exit_code == _NOT_INSTALLED):
         raise RefusedError(f"{node.name}: Prometheus rejects the new configuration and keeps the old one: {done.summary}")
 
@@ -83,4 +85,4 @@ def _is_stale(node: Node, files: Sequence[str]) -> bool:
         read_page(node, PROMETHEUS_PORT, "/metrics") or "", "prometheus_config_last_reload_success_timestamp_seconds"
     )
     newer = ("find", *files, "-maxdepth", "0", "-newermt", f"@{loaded or 0.0:.3f}")
-    return bool(node.read(*newer, ignore_pending=True).text)
+    return bool(observe(node, *newer).text)

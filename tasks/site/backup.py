@@ -42,6 +42,7 @@ from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, FAILED_CHECK, failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, LastBackup, format_record
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.vm.settings import HYPERVISORS, machine_of
 from nornir_stack.text import join_words, shorten_list
 
@@ -266,5 +267,5 @@ def record_backup(task: Task, *, record: LastBackup) -> Result[None]:
     """Note the last backup, for `maintenance.check_health`, and so that its loss does not go unnoticed."""
     node = Node(task)
     node.make_directory(LAST_BACKUP.rpartition("/")[0])
-    node.write_file(LAST_BACKUP, format_record(record), ignore_pending=True)
+    write_own_file(node, LAST_BACKUP, format_record(record))
     return node.result()

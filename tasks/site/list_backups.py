@@ -15,6 +15,7 @@ from nornir_stack.tasks.site.backups.integrity import (
 )
 from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, get_store, read_from, run_restic
 from nornir_stack.tasks.site.backups.store_access import open_store
+from nornir_stack.tasks.system.present_state import read_text
 
 DAMAGE_REMEDY = "If the data of the store are damaged, move the store aside, and run site.backup to begin a new one."
 FAILED_CHECK = "/var/lib/nornir-stack/failed-store-check"  # names the store
@@ -95,7 +96,7 @@ def check_store(task: Task) -> Result[None]:
 def failed_check(task: Task) -> Result[str]:
     """Show the error of the last check of the store, or '' if it has passed."""
     node = Node(task)
-    note = _FORMAT.parse_text(node.read_file(FAILED_CHECK, ignore_pending=True) or "", where=FAILED_CHECK)
+    note = _FORMAT.parse_text(read_text(node, FAILED_CHECK), where=FAILED_CHECK)
     store, _, error = note.partition("\n")
     if store != str(get_store(task.nornir.inventory)):
         return node.result("")

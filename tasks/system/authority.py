@@ -13,7 +13,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from nornir_stack import Node, Secret
-from nornir_stack.tasks.system.own_files import read_own_file, write_own_file
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import find_text
 from nornir_stack.values import as_address, parse_network
 
 RENEWAL = timedelta(days=30)  # at the latest. A certificate is renewed in the last quarter of its life
@@ -176,7 +177,7 @@ def is_own_authority(text: str) -> bool:
 
 def write_authority(node: Node, authority: Secret, path: str) -> str:
     """Write the certificate of the CA, unless the file has a current one. Return its text."""
-    text = choose_authority_text(read_own_file(node, path), authority)
+    text = choose_authority_text(find_text(node, path), authority)
     write_own_file(node, path, text, mode="0644", owner="root:root")
     return text
 
@@ -193,7 +194,7 @@ def certificate_names(certificate: x509.Certificate) -> set[str]:
 
 def read_recent_file(node: Node, path: str) -> str | None:
     """Read a key or a certificate, unless the step before has just read it."""
-    return node.gate.recent(("file", path), lambda: read_own_file(node, path))
+    return node.gate.recent(("file", path), lambda: find_text(node, path))
 
 
 def read_secret_file(node: Node, path: str) -> Secret | None:

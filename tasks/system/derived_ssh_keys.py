@@ -13,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import (
 
 from nornir_stack import Node, Secret
 from nornir_stack.tasks.system.authority import read_secret_file
+from nornir_stack.tasks.system.own_files import write_own_file
 
 
 def derive_public_key(secret: Secret) -> str:
@@ -29,7 +30,7 @@ def write_private_key(node: Node, path: str, secret: Secret, *, owner: str) -> s
         content = Secret(
             literal=_derive_key(secret).private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()).decode()
         )
-    node.write_file(path, content, mode="0600", owner=owner, ignore_pending=True)
+    write_own_file(node, path, content, mode="0600", owner=owner)
     return public_key
 
 

@@ -10,9 +10,9 @@ from typing import Any
 lazy from nornir_stack import Command, MySqlClient, Node, Output
 
 
-def observe(node: Node, *argv: str | Command, exit_codes: Collection[int] | None = (0,)) -> Output:
+def observe(node: Node, *argv: str | Command, exit_codes: Collection[int] | None = (0,), timeout: float = 60) -> Output:
     """Run a command that changes nothing, as `Node.read` does."""
-    return node.read(*argv, exit_codes=exit_codes, ignore_pending=True)
+    return node.read(*argv, exit_codes=exit_codes, timeout=timeout, ignore_pending=True)
 
 
 def succeeds(node: Node, *argv: str | Command) -> bool:
@@ -30,9 +30,14 @@ def has_file(node: Node, path: str) -> bool:
     return node.file_state(path, ignore_pending=True) is not None
 
 
+def find_text(node: Node, path: str) -> str | None:
+    """Return the text of a file, or None if it does not exist."""
+    return node.read_file(path, ignore_pending=True)
+
+
 def read_text(node: Node, path: str) -> str:
     """Return the text of a file. A missing one counts as empty."""
-    return node.read_file(path, ignore_pending=True) or ""
+    return find_text(node, path) or ""
 
 
 def read_rows(sql: MySqlClient, query: str, *values: object) -> list[dict[str, Any]]:

@@ -15,6 +15,7 @@ from nornir.core.task import Task
 from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.settings import Size
 from nornir_stack.tasks.system import known_hosts as hostkeys
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.support import KVM
 from nornir_stack.tasks.vm import hotplug
 from nornir_stack.tasks.vm.disks import volumes
@@ -271,7 +272,7 @@ def _new_identity(node: Node, host: Host, vm: VmSettings) -> GuestIdentity:
 
 
 def _name_servers(node: Node, vm: VmSettings) -> tuple[str, ...]:
-    servers = node.read(sh(_NAME_SERVERS, label="read the name servers"), ignore_pending=True).lines
+    servers = observe(node, sh(_NAME_SERVERS, label="read the name servers")).lines
     networks = settings_of(node.host, HypervisorSettings).networks
     return usable_name_servers(servers, [networks[name] for name in vm.networks])
 
@@ -324,7 +325,7 @@ def _has_kvm(node: Node, accelerator: str, image: ImageFiles) -> bool:
         return accelerator == "kvm"
     kernel = image.kernel
     if not kernel:
-        release = node.read("uname", "-r", ignore_pending=True).text
+        release = observe(node, "uname", "-r").text
         kernel = f"/boot/vmlinuz-{release}"
 
     def read_emulator(link: virConnect) -> str:

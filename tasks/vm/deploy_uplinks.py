@@ -37,6 +37,7 @@ from nornir_stack.tasks.networking.static_routes import static_routes
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
 from nornir_stack.tasks.system.firewall_backends.rules import IPV4
 from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, has_tables, reload_drop_in
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.tasks.vm.libvirt_xml.network import bridge_of, has_own_bridge
 from nornir_stack.tasks.vm.networks import check_management_path, list_bridge_ports
@@ -170,7 +171,7 @@ def release_bridges(task: Task) -> Result[None]:
         if declared.mode != "bridge":
             raise RefusedError(f"{node.name}: the uplink is bridged, so give the network {name} 'mode: bridge' and no address.")
         # Not by the client: a new machine has no libvirt yet.
-        live = node.read(sh(_RUNNING_XML, name, label=f"read the network {name}"), exit_codes=None, ignore_pending=True).text
+        live = observe(node, sh(_RUNNING_XML, name, label=f"read the network {name}"), exit_codes=None).text
         if not live or not has_own_bridge(live) or bridge_of(live) != bridge:
             continue
         ports = list_bridge_ports(node)
@@ -420,7 +421,7 @@ def _list_claimed(node: Node, addresses: Sequence[str]) -> set[str]:
     """Return those of the addresses that have a local route."""
     if not addresses:
         return set()
-    routes = node.read("ip", "-4", "route", "show", "table", "local", "dev", "lo", ignore_pending=True).text
+    routes = observe(node, "ip", "-4", "route", "show", "table", "local", "dev", "lo").text
     return set(routes.split()).intersection(addresses)
 
 

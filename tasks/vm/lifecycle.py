@@ -21,6 +21,7 @@ from nornir_stack import (
     settings_of,
     sh,
 )
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.vm.disks.volumes import backing_files, map_volumes
 from nornir_stack.tasks.vm.guest.naming import volume_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
@@ -289,7 +290,7 @@ def exclusive_disks(node: Node, domain: DomainState, domains: Mapping[str, Domai
     others = {*used_by_others(domain.name, domains), *virt.read("the backing files", backing_files, ignore_pending=True)}
     command = sh(IMAGE_FILES, *candidates, *sorted(others), label=f"look for other users of the disks of {domain.name}")
     files: dict[str, list[str]] = {}
-    for line in node.read(command, ignore_pending=True).lines:
+    for line in observe(node, command).lines:
         file, _, path = line.partition(" ")
         if file == "unreadable" and path in others:
             raise RefusedError(

@@ -8,7 +8,9 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid, format_keyring
 from nornir_stack.tasks.ceph.settings import ceph_hosts
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import read_text
 
 CONFIG = "/etc/ceph/ceph.conf"
 CEPH_COMMAND = ("ceph", "--connect-timeout=20")  # without it, the command waits five minutes for a monitor
@@ -20,7 +22,7 @@ _HAS_USER = '[ "$(ceph --connect-timeout=20 auth get "$1" 2>/dev/null)" = "$(cat
 
 def require_own_config(node: Node) -> None:
     """Raise RefusedError if ceph.conf names another cluster, whose clients and daemons on this host would lose it."""
-    text = node.read_file(CONFIG, ignore_pending=True) or ""
+    text = read_text(node, CONFIG)
     named = _FSID.findall(text)
     fsid = derive_uuid(node.task.nornir.inventory, "fsid")
     if named and set(named) != {fsid}:
@@ -47,7 +49,7 @@ def write_keyring(node: Node, user: str, *, group: str) -> str:
     """Write the key of `client.USER` for the programs of a Unix group. Return the path of the file."""
     path = f"/etc/ceph/ceph.client.{user}.keyring"
     keyring = format_keyring(node.task.nornir.inventory, f"client.{user}", {})
-    node.write_file(path, keyring, mode="0640", owner=f"root:{group}", ignore_pending=True)
+    write_own_file(node, path, keyring, mode="0640", owner=f"root:{group}")
     return path
 
 

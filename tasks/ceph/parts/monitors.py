@@ -12,6 +12,7 @@ from nornir_stack.tasks.ceph.settings import CEPH, PORTS, Ceph, ceph_hosts
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import has_file, observe
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.units import write_drop_in
 
@@ -48,7 +49,7 @@ def install(task: Task) -> Result[None]:
     node.run_task(_open_ports)
     for target in ("ceph", "ceph-mon", "ceph-mgr", "ceph-osd"):
         node.run_task(service, unit=f"{target}.target", enabled=True)
-    if node.file_state(f"/var/lib/ceph/mon/ceph-{node.name}", ignore_pending=True):
+    if has_file(node, f"/var/lib/ceph/mon/ceph-{node.name}"):
         _start_monitor(node)
     return node.result()
 
@@ -73,7 +74,7 @@ def _open_ports(task: Task) -> Result[None]:
 def monitor_state(task: Task) -> Result[MemberState]:
     """Show whether this host has data of Ceph, and which monitors it sees in the quorum."""
     node = Node(task)
-    return node.result(parse_monitor(node.read(sh(_READ, node.name, label="read the monitor"), ignore_pending=True).text))
+    return node.result(parse_monitor(observe(node, sh(_READ, node.name, label="read the monitor")).text))
 
 
 def parse_monitor(text: str) -> MemberState:
@@ -119,7 +120,7 @@ def manager(task: Task) -> Result[None]:
     node.run_task(ceph_user, entity=entity, caps={"mds": _ALL, "mon": "allow profile mgr", "osd": _ALL})
     node.make_directory(folder, owner="ceph:ceph")
     keyring = format_keyring(task.nornir.inventory, entity, {})
-    node.write_file(f"{folder}/keyring", keyring, mode="0600", owner="ceph:ceph", ignore_pending=True)
+    write_own_file(node, f"{folder}/keyring", keyring, mode="0600", owner="ceph:ceph")
     node.run_task(service, unit=f"ceph-mgr@{node.name}.service", state="started", enabled=True)
     return node.result()
 

@@ -13,6 +13,7 @@ from nornir_stack.tasks.ceph.settings import Ceph
 from nornir_stack.tasks.system.data_disk import WIPE
 from nornir_stack.tasks.system.disks.state import read_disk
 from nornir_stack.tasks.system.facts import read_facts
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.services import service
 
 _READ = read_script("read_osds.sh")
@@ -37,7 +38,7 @@ def host_storage(task: Task) -> Result[HostStorage]:
 
 
 def _read_storage(node: Node) -> HostStorage:
-    return parse_storage(node.name, node.read(sh(_READ, label="list the OSDs"), ignore_pending=True).lines)
+    return parse_storage(node.name, observe(node, sh(_READ, label="list the OSDs")).lines)
 
 
 def parse_storage(host: str, lines: Sequence[str]) -> HostStorage:

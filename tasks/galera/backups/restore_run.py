@@ -24,6 +24,8 @@ from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_se
 from nornir_stack.tasks.galera.member.service import stop_service
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import find_text, observe
 
 _SWAP = read_script("swap_datadir.sh")
 _IN_PROGRESS = "restore_in_progress"  # in the data directory, so that it goes if an SST replaces the restored data
@@ -81,7 +83,7 @@ def _mark_staged(node: Node, plan: RestorePlan, progress: Progress) -> None:
     events = "" if node.dry_run else node.read_file(f"{stage}/events.txt") or ""
     node.write_file(f"{stage}/data/grastate.dat", _GRASTATE, mode="0660", owner="mysql:mysql")
     node.write_file(f"{stage}/data/{_IN_PROGRESS}", "", mode="0660", owner="mysql:mysql")
-    now = node.read("date", "-u", "+%Y%m%dT%H%M%SZ", ignore_pending=True).text
+    now = observe(node, "date", "-u", "+%Y%m%dT%H%M%SZ").text
     marker = RestoreMarker(
         plan.backup.label,
         str(plan.recovery.target),
@@ -143,7 +145,7 @@ def swap_datadir(task: Task) -> Result[str]:
         diff=f"--- {datadir}\n+++ {old_data}\n--- {stage}/data\n+++ {datadir}\n",
         idempotent=True,
     )
-    node.write_file(f"{datadir}/grastate.dat", _GRASTATE, mode="0660", owner="mysql:mysql", ignore_pending=True)
+    write_own_file(node, f"{datadir}/grastate.dat", _GRASTATE, mode="0660", owner="mysql:mysql")
     if marker:
         node.make_directory(SAVED_STATES.rpartition("/")[0])
         node.write_file(PLACED, marker.as_json(), mode="0600")
@@ -154,7 +156,7 @@ def swap_datadir(task: Task) -> Result[str]:
 def read_placed(task: Task) -> Result[RestoreMarker | None]:
     """Read the marker of the restore whose data this member has got."""
     node = Node(task)
-    return node.result(parse_marker(node.read_file(PLACED, ignore_pending=True), PLACED))
+    return node.result(parse_marker(find_text(node, PLACED), PLACED))
 
 
 def mark_complete(task: Task) -> Result[Member]:

@@ -15,8 +15,8 @@ from nornir_stack import Node, RefusedError, Result
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.planning.given_up import merge_exclusions
 from nornir_stack.tasks.galera.planning.member import Exclusion
-from nornir_stack.tasks.system.own_files import read_own_file, write_own_file
-from nornir_stack.tasks.system.present_state import has_file, observe
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import find_text, has_file, observe
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.units import write_unit_file
 
@@ -58,7 +58,7 @@ def parse_exclusions(text: str) -> tuple[Exclusion, ...]:
 def read_exclusions(task: Task) -> Result[tuple[Exclusion, ...]]:
     """Read the record of this member or arbitrator."""
     node = Node(task)
-    text = read_own_file(node, RECORD)
+    text = find_text(node, RECORD)
     return node.result(() if text is None else parse_exclusions(text))
 
 

@@ -8,7 +8,9 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, read_script, sh
 from nornir_stack.tasks.networking.devices.interface_names import name_file
 from nornir_stack.tasks.system.facts import get_family
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import has_file
 from nornir_stack.tasks.system.services import UnitState, service
 from nornir_stack.text import parse_pairs
 from nornir_stack.values import is_device_name
@@ -79,9 +81,9 @@ def ovs_bridge(task: Task, *, bridge: str, ports: Sequence[str]) -> Result[OvsBr
             keeps_connection=True,  # check_ports refuses ports with traffic
         )
     for path, text in boot_files(now, ports).items():
-        node.write_file(path, text, ignore_pending=True)
+        write_own_file(node, path, text)
     unit = _unit_name(bridge)
-    if node.file_state(f"{_UNITS}/multi-user.target.wants/{unit}", ignore_pending=True) is None:
+    if not has_file(node, f"{_UNITS}/multi-user.target.wants/{unit}"):
         node.change("systemctl", "enable", unit, idempotent=True)
     return node.result(lambda: _verify(node, now, ports))
 

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Selector, read_script, sh
+from nornir_stack.tasks.system.present_state import is_active, read_text
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import join_words, parse_pairs
 
@@ -24,7 +25,7 @@ def initiator(task: Task) -> Result[str]:
             idempotent=True,
         )
     # systemd cannot start the socket while the daemon runs without it.
-    if not node.read("systemctl", "is-active", "--quiet", DAEMON, exit_codes=None, ignore_pending=True).ok:
+    if not is_active(node, DAEMON):
         node.run_task(service, unit=SOCKET, state="started", enabled=True)
     return node.result(lambda: _read_name(node))
 
@@ -36,7 +37,7 @@ def initiator_name(task: Task) -> Result[str]:
 
 
 def _read_name(node: Node) -> str:
-    return parse_initiator_name(node.read_file(NAME_FILE, ignore_pending=True) or "")
+    return parse_initiator_name(read_text(node, NAME_FILE))
 
 
 def parse_initiator_name(text: str) -> str:

@@ -14,7 +14,9 @@ from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
 ServiceState = Literal["up", "down", "starting"]
@@ -48,7 +50,7 @@ def volume_node(task: Task) -> Result[None]:
     packages(task, present=cinder.VOLUME_PACKAGES)
     if settings.backend == "lvm":
         _require_volume_group(node, settings.volume_group)
-        node.write_file(TGT_CONFIG, _INCLUDE, ignore_pending=True)
+        write_own_file(node, TGT_CONFIG, _INCLUDE)
         node.run_task(restart_if_stale, unit="tgt.service", files=[TGT_CONFIG])
     configuration = cinder.volume_configuration(topology, address_of(task.host), settings)
     for path, sections in with_host_name(node, configuration).items():
@@ -63,7 +65,7 @@ def volume_node(task: Task) -> Result[None]:
 
 
 def _require_volume_group(node: Node, group: str) -> None:
-    existing = node.read("vgs", "--noheadings", "-o", "vg_name", ignore_pending=True).stdout.split()
+    existing = observe(node, "vgs", "--noheadings", "-o", "vg_name").stdout.split()
     if group not in existing:
         raise RefusedError(
             f"{node.name}: the volume group {group} does not exist. Existing groups: {', '.join(existing) or 'none'}."

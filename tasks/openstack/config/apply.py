@@ -28,6 +28,8 @@ from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.services.registry import RunningUnit, all_units, dialect_of, units_reading, units_to_restart
 from nornir_stack.tasks.openstack.settings import Plain
 from nornir_stack.tasks.system.facts import get_family
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import find_text, read_text
 from nornir_stack.tasks.system.services import restart_unit
 from nornir_stack.text import parse_pairs
 
@@ -108,20 +110,20 @@ def edit_config(
 
 def _write_edited(node: Node, path: str, sections: Sections, *, owner: str = "", mode: str = "") -> bool:
     _, new = _read_and_edit(node, path, sections)
-    return node.write_file(path, new, owner=owner, mode=mode, ignore_pending=True)
+    return write_own_file(node, path, new, owner=owner, mode=mode)
 
 
 def _require_effective(
     node: Node, files: Mapping[str, Sections], running: Collection[RunningUnit], new: Mapping[str, str]
 ) -> None:
     """Raise RefusedError if a running unit would take a declared value from a later file. `new` are the edited files."""
-    later = {file: node.read_file(file, ignore_pending=True) or "" for file in list_later_files(files, running)}
+    later = {file: read_text(node, file) for file in list_later_files(files, running)}
     problems = ineffective_values(files, running, {**later, **new})
     refuse([f"{node.name}: {problem}" for problem in problems])
 
 
 def _read_and_edit(node: Node, path: str, sections: Sections) -> tuple[str, str]:
-    old = node.read_file(path, ignore_pending=True)
+    old = find_text(node, path)
     if old is None:
         raise RefusedError(f"{node.name}: {path} does not exist. Install its service, or remove the file from the inventory.")
     dialect = dialect_of(path)

@@ -7,6 +7,7 @@ from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.neutron import NEUTRON_CONF
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.services.service import Files
+from nornir_stack.tasks.system.present_state import observe, read_text
 
 
 def with_host_name(node: Node, configuration: Files) -> Files:
@@ -18,9 +19,9 @@ def with_host_name(node: Node, configuration: Files) -> Files:
     unnamed = [
         path
         for path in (NOVA_CONF, NEUTRON_CONF, CINDER_CONF)
-        if path in configuration and not get_values(node.read_file(path, ignore_pending=True) or "", "DEFAULT", "host")
+        if path in configuration and not get_values(read_text(node, path), "DEFAULT", "host")
     ]
-    if not unnamed or node.read("uname", "-n", ignore_pending=True).text != node.name:
+    if not unnamed or observe(node, "uname", "-n").text != node.name:
         return configuration
     return {
         **configuration,

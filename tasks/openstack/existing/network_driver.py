@@ -5,18 +5,19 @@ from collections.abc import Collection
 from nornir_stack import Node, RefusedError
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_HOST, OVS_AGENT, SWITCH_AGENT
+from nornir_stack.tasks.system.present_state import observe, read_text
 
 
 def require_server_driver(node: Node, declared: str) -> None:
     """Raise RefusedError if the controller cannot have the declared driver."""
-    files = (node.read_file(path, ignore_pending=True) or "" for path in (NEUTRON_CONF, ML2_CONF))
+    files = (read_text(node, path) for path in (NEUTRON_CONF, ML2_CONF))
     require_same_driver(node, declared, server_driver(*files))
 
 
 def require_node_driver(node: Node, declared: str) -> None:
     """Raise RefusedError if a network or compute node cannot have the declared driver."""
     other, unit = ("openvswitch", OVS_AGENT) if declared == "ovn" else ("ovn", OVN_HOST)
-    enabled = node.read("systemctl", "is-enabled", f"{unit}.service", exit_codes=None, ignore_pending=True).text == "enabled"
+    enabled = observe(node, "systemctl", "is-enabled", f"{unit}.service", exit_codes=None).text == "enabled"
     require_same_driver(node, declared, other if enabled else "")
 
 

@@ -45,6 +45,7 @@ from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWOR
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import find_text, has_file, observe
 
 RULES = "/etc/nornir-stack/ports.nft"
 _UNKNOWN_RULES = "Its rules may admit the new addresses. Run openstack.deploy_firewall when it answers."
@@ -126,7 +127,7 @@ def update_firewall(run: Run) -> None:
 def has_old_rules(task: Task) -> Result[bool]:
     """Show whether this host has rules that differ from those of the inventory."""
     node, inventory = Node(task), task.nornir.inventory
-    present = node.read_file(RULES, ignore_pending=True)
+    present = find_text(node, RULES)
     if present is None:
         return node.result(False)
     if not is_own_cloud(inventory):  # `deploy_firewall` then says what the inventory lacks
@@ -141,7 +142,7 @@ def read_addresses(task: Task) -> Result[HostAddresses]:
     node, inventory = Node(task), task.nornir.inventory
     others = [inventory.hosts[name] for name in CLOUD_HOSTS.resolve(inventory) if name != node.name]
     targets = sorted(str(address) for host in others for address in service_addresses(host))
-    lines = node.read(sh(_READ, RULES, *targets, label="read addresses and routes"), ignore_pending=True).lines
+    lines = observe(node, sh(_READ, RULES, *targets, label="read addresses and routes")).lines
     devices, sources, connections, operator = {}, {}, [], None
     for kind, name, text in map(str.split, lines):
         if kind == "device":
@@ -260,8 +261,8 @@ def _outside_devices(inventory: Inventory, host: Host) -> list[str]:
 def _load(node: Node, rules: str) -> None:
     drop_in, drop_in_text = reload_drop_in(RULES)
     files = {RULES: rules, _UNIT_FILE: _UNIT_SOURCE.read_text(), drop_in: drop_in_text}
-    changed = [WriteFile(path, text) for path, text in files.items() if node.read_file(path, ignore_pending=True) != text]
-    is_enabled = node.file_state(_UNIT_LINK, ignore_pending=True) is not None
+    changed = [WriteFile(path, text) for path, text in files.items() if find_text(node, path) != text]
+    is_enabled = has_file(node, _UNIT_LINK)
     is_loaded = has_tables(node, TABLE, rules)
     if is_loaded and is_enabled and not changed:
         return

@@ -9,7 +9,9 @@ from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessio
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import has_file
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
 _APACHE = "/etc/apache2"
@@ -73,14 +75,14 @@ def deploy_horizon(task: Task) -> Result[None]:
     require_debian_13(node)
     topology = local_topology(task)
     packages(task, present=("openstack-dashboard-apache",))
-    node.write_file(OWN_SETTINGS, dashboard_settings(topology), ignore_pending=True)
-    node.write_file(_WSGI, _WSGI_OPTION + _DOWNLOAD_NAMES, ignore_pending=True)
+    write_own_file(node, OWN_SETTINGS, dashboard_settings(topology))
+    write_own_file(node, _WSGI, _WSGI_OPTION + _DOWNLOAD_NAMES)
     share_sessions(node, topology.memcached)
     block_default_site(node)
     files = [OWN_SETTINGS, SESSIONS, _WSGI]
     if topology.is_redundant:  # the package creates a key on each host, and a session would be valid on only one
         key = Secret(literal=f"SECRET_KEY = {json.dumps(topology.password('horizon').reveal())}\n")
-        node.write_file(_KEY, key, mode="0640", owner="root:www-data", ignore_pending=True)
+        write_own_file(node, _KEY, key, mode="0640", owner="root:www-data")
         files.append(_KEY)
     node.run_task(restart_if_stale, unit="apache2.service", files=files)
     return node.result()
@@ -93,8 +95,8 @@ def block_default_site(node: Node) -> None:
     Apache would not start. a2ensite does not replace a regular file, so one takes the place of the link.
     """
     site = node.file_state(_DEFAULT_SITE, ignore_pending=True)
-    if site and node.file_state(f"{_APACHE}/mods-enabled/ssl.load", ignore_pending=True):
+    if site and has_file(node, f"{_APACHE}/mods-enabled/ssl.load"):
         return
     if site is None or site.link:  # a link may lead to nothing
         node.remove_file(_DEFAULT_SITE)
-    node.write_file(_DEFAULT_SITE, _NO_SITE, ignore_pending=True)
+    write_own_file(node, _DEFAULT_SITE, _NO_SITE)

@@ -4,7 +4,9 @@ import json
 
 from nornir_stack import Node
 from nornir_stack.tasks.openstack.services.common_options import CACHE_RETRY_SECONDS
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import has_file, read_text
 from nornir_stack.tasks.system.services import service
 
 _FOLDER = "/etc/openstack-dashboard/local_settings.d"
@@ -23,11 +25,11 @@ def share_sessions(node: Node, memcached: str = "") -> bool:
     Args:
         memcached: Its host and port. By default, those of an earlier call, or else the memcached of this host.
     """
-    if "locmem" not in (node.read_file(f"{_FOLDER}/_0006_debian_cache.py", ignore_pending=True) or ""):
+    if "locmem" not in (read_text(node, f"{_FOLDER}/_0006_debian_cache.py")):
         return False
     node.run_task(packages, present=("memcached", "python3-pymemcache"))
     node.run_task(service, unit="memcached.service", state="started", enabled=True)
-    if not memcached and node.file_state(SESSIONS, ignore_pending=True):
+    if not memcached and has_file(node, SESSIONS):
         return False
     cache = {"default": {"BACKEND": _BACKEND, "LOCATION": memcached or "127.0.0.1:11211", "OPTIONS": _OPTIONS}}
-    return node.write_file(SESSIONS, f"CACHES = {json.dumps(cache)}\n", ignore_pending=True)
+    return write_own_file(node, SESSIONS, f"CACHES = {json.dumps(cache)}\n")

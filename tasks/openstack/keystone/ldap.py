@@ -31,7 +31,9 @@ from nornir_stack.tasks.openstack.keystone.login_form import ask_for_domain
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings, LdapDomain, TestUser
 from nornir_stack.tasks.openstack.settings import Value
 from nornir_stack.tasks.openstack.topology import CONTROLLER
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import has_file, read_text, succeeds
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service_status
 from nornir_stack.text import did_you_mean
@@ -112,9 +114,9 @@ def ldap_domain(task: Task, *, domain: str) -> Result[str]:
     try_directory(task, domain=domain)
     if not node.gate.pending:
         node.make_directory(folder, mode="0750", owner=_OWNER)
-    old = node.read_file(path, ignore_pending=True) or ""
+    old = read_text(node, path)
     new = trace_secrets(lambda: edit_ini(old, format_values(old, domain_options(wanted), dialect="oslo"), dialect="oslo"))
-    node.write_file(path, new, mode=_MODE, owner=_OWNER, ignore_pending=True)
+    write_own_file(node, path, new, mode=_MODE, owner=_OWNER)
     identity: dict[str, Value] = {"domain_specific_drivers_enabled": True}
     if not get_values(conf, "identity", "cache_time"):
         identity["cache_time"] = _CACHE_SECONDS
@@ -148,11 +150,11 @@ def check_ca_readable(task: Task, *, domain: str) -> Result[None]:
     """
     node = Node(task)
     path = get_ldap_domain(task.nornir.inventory, domain).ca
-    if path and node.file_state(path, ignore_pending=True) is None:
+    if path and not has_file(node, path):
         raise RefusedError(
             f"{node.name}: {path} does not exist. Copy the certificate of the directory's CA there (FreeIPA: /etc/ipa/ca.crt)."
         )
-    if path and not node.read("runuser", "-u", "keystone", "--", "test", "-r", path, exit_codes=None, ignore_pending=True).ok:
+    if path and not succeeds(node, "runuser", "-u", "keystone", "--", "test", "-r", path):
         raise RefusedError(
             f"{node.name}: the user keystone cannot read {path}. Set its group to keystone and its mode to 0640, and check the"
             " folders above it."

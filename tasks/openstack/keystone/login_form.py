@@ -8,6 +8,8 @@ from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.system.facts import get_family
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import has_file, observe
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 
 _CONFIG = "/etc/openstack-dashboard"
@@ -19,10 +21,10 @@ def ask_for_domain(task: Task) -> Result[None]:
     """Give Horizon's login form a list with Default and the LDAP domains, unless the operator has configured domains there."""
     node = Node(task)
     folder = f"{_CONFIG}/local_settings.d"
-    if node.file_state(folder, ignore_pending=True) is None:
+    if not has_file(node, folder):
         return node.skipped(f"{folder} does not exist")
     search = ("grep", "-RlE", "--exclude", _NAME, "--exclude-dir=__pycache__", f"^{_OPTION} *= *True", _CONFIG)
-    if others := node.read(*search, exit_codes=None, ignore_pending=True).lines:
+    if others := observe(node, *search, exit_codes=None).lines:
         return node.skipped(f"{others[0]} already has {_OPTION}")
     names = ["Default", *cloud_settings(task.nornir.inventory, KeystoneSettings).ldap_domains]
     text = (
@@ -31,6 +33,6 @@ def ask_for_domain(task: Task) -> Result[None]:
         f"OPENSTACK_KEYSTONE_DOMAIN_CHOICES = {json.dumps([(name, name) for name in names])}\n"
     )
     path = f"{folder}/{_NAME}"
-    node.write_file(path, text, ignore_pending=True)
+    write_own_file(node, path, text)
     node.run_task(restart_if_stale, unit=get_family(node).unit("apache"), files=[path])
     return node.result()

@@ -17,6 +17,8 @@ from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.openstack.services.service import Database, Service
 from nornir_stack.tasks.openstack.services.topology_values import DATABASE_AUTHORITY, database_user
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import find_text, observe, read_rows
 
 _TIMEOUT = 30
 _NO_TABLE, _NO_DATABASE, _DENIED = 1146, 1049, (1044, 1045)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR, ER_*_ACCESS_DENIED
@@ -53,9 +55,7 @@ def databases(task: Task) -> Result[tuple[str, ...]]:
 
 
 def _create_user(sql: MySqlClient, user: str, password_hash: str) -> None:
-    rows = sql.read(
-        "SELECT authentication_string AS hash FROM mysql.user WHERE User = %s AND Host = '%%'", user, ignore_pending=True
-    )
+    rows = read_rows(sql, "SELECT authentication_string AS hash FROM mysql.user WHERE User = %s AND Host = '%%'", user)
     if not rows or rows[0]["hash"] != password_hash:
         verb, description = ("ALTER", "set the password of") if rows else ("CREATE", "create")
         sql.change(
@@ -68,7 +68,7 @@ def _create_user(sql: MySqlClient, user: str, password_hash: str) -> None:
 
 
 def _require_tls(sql: MySqlClient, user: str) -> None:
-    rows = sql.read("SELECT ssl_type FROM mysql.user WHERE User = %s AND Host = '%%'", user, ignore_pending=True)
+    rows = read_rows(sql, "SELECT ssl_type FROM mysql.user WHERE User = %s AND Host = '%%'", user)
     if not rows or not rows[0]["ssl_type"]:
         sql.change("ALTER USER %s@'%%' REQUIRE SSL", user, description=f"require TLS from {user}@%", idempotent=True)
 
@@ -80,8 +80,8 @@ def read_database_authority(task: Task) -> Result[str]:
         RefusedError: The member has no such CA.
     """
     node = Node(task)
-    path = MySqlClient(node).read("SELECT @@ssl_ca AS path", ignore_pending=True)[0]["path"]
-    text = node.read_file(str(path), ignore_pending=True) if path else None
+    path = read_rows(MySqlClient(node), "SELECT @@ssl_ca AS path")[0]["path"]
+    text = find_text(node, str(path)) if path else None
     try:
         certificates = x509.load_pem_x509_certificates((text or "").encode())
     except ValueError:
@@ -96,7 +96,7 @@ def trust_database(task: Task, *, authority: str) -> Result[None]:
     """Give the services of this host the certificate of the CA of Galera's members."""
     node = Node(task)
     node.make_directory(DATABASE_AUTHORITY.rpartition("/")[0], mode="0755", owner="root:root")
-    node.write_file(DATABASE_AUTHORITY, authority, mode="0644", owner="root:root", ignore_pending=True)
+    write_own_file(node, DATABASE_AUTHORITY, authority, mode="0644", owner="root:root")
     return node.result()
 
 
@@ -105,7 +105,7 @@ def migrate(node: Node, topology: Topology, service: Service) -> None:
     if not service.databases:
         return
     folders = list(dict.fromkeys(database.migrations for database in service.databases))
-    heads = alembic_heads(node.read(sh(_REVISIONS, *folders, label="read the migrations"), ignore_pending=True).stdout)
+    heads = alembic_heads(observe(node, sh(_REVISIONS, *folders, label="read the migrations")).stdout)
     current = all(_is_current(node, topology, database, heads) for database in service.databases)
     cells = {command.cell for command in service.migrations if command.cell}
     if current and cells <= _read_cells(node, topology, cells):
@@ -189,7 +189,7 @@ def _tls_context(node: Node) -> ssl.SSLContext:
     """Trust what the services of this host trust."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
-    if authority := node.read_file(DATABASE_AUTHORITY, ignore_pending=True):
+    if authority := find_text(node, DATABASE_AUTHORITY):
         context.load_verify_locations(cadata=authority)
     return context
 

@@ -34,6 +34,7 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
 )
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import one_uptime_check
 
@@ -77,7 +78,7 @@ def network_node(task: Task) -> Result[None]:
     network = task.host.has_parent_group("network")
     packages(task, present=(neutron.NETWORK_PACKAGES if network else neutron.COMPUTE_PACKAGES)[topology.network_driver])
     node.run_task(open_vswitch)
-    kernel = node.read(sh(_HAS_KERNEL_MODULE, label="find Open vSwitch's kernel module"), exit_codes=None, ignore_pending=True)
+    kernel = observe(node, sh(_HAS_KERNEL_MODULE, label="find Open vSwitch's kernel module"), exit_codes=None)
     if topology.network_driver == "ovn":
         node.run_task(join_chassis, kernel=kernel.ok)
         node.run_task(bridge_mappings)

@@ -13,6 +13,7 @@ from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, OVS_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import OVS_PLUGIN_INI
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
+from nornir_stack.tasks.system.present_state import find_text, has_file, succeeds
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import restart_unit
 
@@ -43,7 +44,7 @@ def bridge_mappings(task: Task, *, mappings: Mapping[str, str] | None = None) ->
         set_external_ids(node, {_OVN_OPTION: value})
         return node.result(value)
     path, value = plan_bridge_mappings(node, mappings)
-    running = node.read("systemctl", "is-active", AGENT_UNIT, exit_codes=None, ignore_pending=True).ok
+    running = succeeds(node, "systemctl", "is-active", AGENT_UNIT)
     has_changed = edit_config(node, path, {"ovs": {"bridge_mappings": value}})
     if running and (has_changed or is_stale(node, AGENT_UNIT, [path], ignore_pending=True)):
         node.run_task(restart_unit, unit=AGENT_UNIT)
@@ -62,7 +63,7 @@ def plan_bridge_mappings(node: Node, mappings: Mapping[str, str]) -> tuple[str, 
     """Return the path of the agent's file, and the `bridge_mappings` that it needs. Raise as `merge_bridge_mappings` does."""
     path = find_agent_ini(node)
     # If the file is missing in a dry run, a package may bring it: the second read then reports "unknown".
-    text = node.read_file(path, ignore_pending=True) or node.read_file(path)
+    text = find_text(node, path) or node.read_file(path)
     return path, merge_bridge_mappings(text, path, mappings)
 
 
@@ -75,10 +76,7 @@ def plan_ovn_mappings(node: Node, mappings: Mapping[str, str]) -> str:
 
 def find_agent_ini(node: Node) -> str:
     """Return the path of the agent's file: that of Kilo if only that one exists."""
-    old = (
-        node.file_state(AGENT_INI, ignore_pending=True) is None
-        and node.file_state(OVS_PLUGIN_INI, ignore_pending=True) is not None
-    )
+    old = not has_file(node, AGENT_INI) and has_file(node, OVS_PLUGIN_INI)
     return OVS_PLUGIN_INI if old else AGENT_INI
 
 

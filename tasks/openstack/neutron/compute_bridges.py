@@ -12,6 +12,7 @@ from nornir_stack.tasks.openstack.existing.network_driver import require_node_dr
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, check_mappings
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.system.units import write_unit_file
 from nornir_stack.text import parse_pairs
@@ -72,7 +73,7 @@ def compute_bridges(task: Task) -> Result[tuple[str, ...]]:
 
 def _read_device(node: Node, name: str, network: ProviderNetwork) -> ProviderDevice:
     script = sh(_READ_DEVICE, name, network.bridge, label=f"read the device {name}")
-    facts = parse_pairs(node.read(script, ignore_pending=True).stdout)
+    facts = parse_pairs(observe(node, script).stdout)
     return ProviderDevice(
         name,
         exists="exists" in facts,

@@ -12,6 +12,7 @@ from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettin
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_WORKER
 from nornir_stack.tasks.openstack.topology import controller_settings
+from nornir_stack.tasks.system.present_state import find_text
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service_status
 
@@ -45,7 +46,7 @@ def ml2_config(task: Task) -> Result[None]:
 
 def allow_provider_networks(node: Node) -> None:
     """Add the declared provider networks and name servers to ml2_conf.ini. Raise RefusedError if the file does not exist."""
-    text = node.read_file(ML2_CONF, ignore_pending=True)
+    text = find_text(node, ML2_CONF)
     if text is None:
         raise RefusedError(f"{node.name}: {ML2_CONF} does not exist. Run neutron.ml2_config on the host of Neutron's server.")
     inventory = node.task.nornir.inventory

@@ -26,7 +26,9 @@ from nornir_stack.tasks.openstack.services.neutron import (
 from nornir_stack.tasks.openstack.services.service import Section
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password, get_topology
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 from nornir_stack.text import format_diff, parse_pairs
@@ -57,7 +59,7 @@ def require_own_chassis(node: Node, *controllers: str) -> None:
     Args:
         controllers: The addresses of this cloud's controllers.
     """
-    answer = node.read(sh(_READ_CHASSIS, _QUERY, label="read the database of Open vSwitch"), ignore_pending=True).text
+    answer = observe(node, sh(_READ_CHASSIS, _QUERY, label="read the database of Open vSwitch")).text
     switches, certificates = (table["rows"] for table in json.loads(answer)) if answer else ([], [])
     remote = dict(pair for row in switches for pair in row["external_ids"][1]).get("ovn-remote")
     certificate = next((row["certificate"] for row in certificates), None)
@@ -74,7 +76,7 @@ def join_chassis(task: Task, *, kernel: bool) -> Result[None]:
     """Connect the Open vSwitch of this host to OVN. `kernel`: the host has the kernel module of Open vSwitch."""
     node, topology = Node(task), get_topology(task.nornir.inventory)
     # Each start of Open vSwitch takes the name from this file. OVN refuses a known address under a new name.
-    node.write_file("/etc/openvswitch/system-id.conf", f"{node.name}\n", ignore_pending=True)
+    write_own_file(node, "/etc/openvswitch/system-id.conf", f"{node.name}\n")
     _use_certificate(node)
     wanted = {
         "system-id": node.name,

@@ -34,7 +34,9 @@ from nornir_stack.tasks.openstack.services.neutron import (
 )
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password
 from nornir_stack.tasks.system.authority import derive_authority, write_host_certificate
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import observe, read_text
 
 OVN_CLIENTS = ("neutron", "octavia")
 _CONTROLLER_AUTHORITY = f"{OVN_FOLDER}/controller-ca.pem"
@@ -61,8 +63,8 @@ def write_member_certificates(node: Node) -> None:
     """Write the certificates of the databases and of ovn-northd. They read new files without a restart."""
     write_chassis_certificate(node)
     write_client_certificate(node, "root")
-    authorities = [node.read_file(path, ignore_pending=True) or "" for path in (_CONTROLLER_AUTHORITY, AUTHORITY)]
-    node.write_file(OVN_AUTHORITIES, "".join(authorities), ignore_pending=True)
+    authorities = [read_text(node, path) for path in (_CONTROLLER_AUTHORITY, AUTHORITY)]
+    write_own_file(node, OVN_AUTHORITIES, "".join(authorities))
 
 
 def prepare_ovn(task: Task) -> Result[None]:
@@ -102,10 +104,10 @@ def format_options(address: str, addresses: list[str], seed: str) -> str:
 def _start(node: Node, *, seed: str) -> None:
     """Write the options and start the programs. A member that has joined keeps its seed, so that it does not restart for that."""
     addresses = list(_controllers(node.task.nornir.inventory))
-    earlier = re.search(r"--db-nb-cluster-remote-addr=(\S+)", node.read_file(_OPTIONS, ignore_pending=True) or "")
+    earlier = re.search(r"--db-nb-cluster-remote-addr=(\S+)", read_text(node, _OPTIONS))
     text = format_options(address_of(node.host), addresses, seed or (earlier[1] if earlier else ""))
     node.check_replaceable(_OPTIONS, text, header=_HEADER)
-    node.write_file(_OPTIONS, text, ignore_pending=True)
+    write_own_file(node, _OPTIONS, text)
     start_member(node, OVN_UNIT)
     start_parts(node, CENTRAL_UNITS)
 
@@ -118,7 +120,7 @@ def _controllers(inventory: Inventory) -> dict[str, str]:
 def ovn_state(task: Task) -> Result[MemberState]:
     """Show whether this host has OVN's databases, and which members both of them have."""
     node = Node(task)
-    text = node.read(sh(_READ, label="read the clusters of OVN"), ignore_pending=True).stdout
+    text = observe(node, sh(_READ, label="read the clusters of OVN")).stdout
     return node.result(parse_ovn(text, _controllers(task.nornir.inventory)))
 
 
@@ -175,9 +177,7 @@ def forget_ovn_member(task: Task, *, member: str) -> Result[None]:
 
 def _find_server(node: Node, status: Sequence[str], address: str) -> str:
     """Return the ID of the member at an address, or ''."""
-    match = re.search(
-        rf"^ +(\w+) \(\w+ at ssl:{re.escape(address)}:", node.read(*status, ignore_pending=True).stdout, re.MULTILINE
-    )
+    match = re.search(rf"^ +(\w+) \(\w+ at ssl:{re.escape(address)}:", observe(node, *status).stdout, re.MULTILINE)
     return match[1] if match else ""
 
 

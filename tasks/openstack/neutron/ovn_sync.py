@@ -6,6 +6,8 @@ from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_CONTROLLER, OVN_METADATA_AGENT
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import has_file, is_active, observe
 from nornir_stack.text import shorten_list
 
 _UNFINISHED = "/var/lib/ovn/nornir-stack-rebuild"
@@ -36,10 +38,10 @@ def rebuild_networks(node: Node, topology: Topology) -> None:
     Raises:
         RefusedError: The port of an instance is still missing afterwards. The next run tries again.
     """
-    if node.file_state(_UNFINISHED, ignore_pending=True) is None:
+    if not has_file(node, _UNFINISHED):
         if not _are_networks_lost(node, topology):
             return
-        node.write_file(_UNFINISHED, "", ignore_pending=True)
+        write_own_file(node, _UNFINISHED, "")
     description = "create Neutron's networks in OVN"
     node.change("runuser", "-u", "neutron", "--", *_SYNC, description=description, timeout=_SYNC_SECONDS, idempotent=True)
     if not node.dry_run:
@@ -49,7 +51,7 @@ def rebuild_networks(node: Node, topology: Topology) -> None:
 def finish_ovn_rebuild(task: Task) -> Result[None]:
     """Create the load balancers in OVN, if this controller has rebuilt the networks. That needs Neutron's API."""
     node, topology = Node(task), get_topology(task.nornir.inventory)
-    if node.file_state(_UNFINISHED, ignore_pending=True) is None:
+    if not has_file(node, _UNFINISHED):
         return node.result()
     if topology.balancer_driver == "ovn":
         balancers = query_as_service(node, topology, "octavia", _BALANCERS)
@@ -62,7 +64,7 @@ def finish_ovn_rebuild(task: Task) -> Result[None]:
 def _are_networks_lost(node: Node, topology: Topology) -> bool:
     if not query_as_service(node, topology, "neutron", "SELECT 1 FROM networks LIMIT 1"):
         return False
-    switches = node.read(sh(_SWITCHES, label="list the networks in OVN"), exit_codes=None, ignore_pending=True)
+    switches = observe(node, sh(_SWITCHES, label="list the networks in OVN"), exit_codes=None)
     if node.dry_run and not switches.ok:  # a new controller does not have OVN yet
         return False
     return not switches.check().text
@@ -90,4 +92,4 @@ def forget_old_databases(task: Task) -> Result[None]:
 
 
 def _is_active(node: Node, unit: str) -> bool:
-    return node.read("systemctl", "is-active", "--quiet", unit, exit_codes=None, ignore_pending=True).ok
+    return is_active(node, unit)

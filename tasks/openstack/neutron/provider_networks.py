@@ -20,6 +20,7 @@ from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, L3_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import SINGLE_NETWORK_OPTIONS
 from nornir_stack.tasks.openstack.topology import controller_settings
+from nornir_stack.tasks.system.present_state import read_text
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service, service_status
 from nornir_stack.tasks.system.units import write_unit_file
@@ -68,7 +69,7 @@ def bridges(task: Task) -> Result[None]:
     node.run_task(bridge_mappings, mappings=mappings)
     write_unit_file(node, _LINK_UP_UNIT, link_up_unit(nics))
     node.run_task(service, unit=_LINK_UP_UNIT, state="started", enabled=True)
-    if options := single_network_options(node.read_file(L3_INI, ignore_pending=True) or ""):
+    if options := single_network_options(read_text(node, L3_INI)):
         edit_config(node, L3_INI, {"DEFAULT": dict.fromkeys(options, "")})
     if not node.gate.pending and service_status(task, unit=L3_UNIT).value.running:
         node.run_task(restart_if_stale, unit=L3_UNIT, files=[L3_INI])

@@ -43,6 +43,7 @@ from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.firewall import firewall
 from nornir_stack.tasks.system.master_secret import RECORD
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import has_file
 from nornir_stack.tasks.system.services import service
 
 _OK = 200
@@ -95,7 +96,7 @@ def console_proxy(task: Task) -> Result[None]:
     packages(task, present=_PACKAGES[family], no_start=True)
     if (
         family == "debian"
-        and node.file_state(_PROXY_TYPE_FILE, ignore_pending=True)
+        and has_file(node, _PROXY_TYPE_FILE)
         and node.edit_lines(_PROXY_TYPE_FILE, set_proxy_type, ignore_pending=True)
     ):
         node.run_task(service, unit="nova-novncproxy.service", state="stopped", enabled=False)
@@ -117,7 +118,7 @@ def check_controller(task: Task) -> Result[None]:
     Without this check, the compute nodes would already give out https URLs when the proxy fails.
     """
     node = Node(task)
-    if node.file_state(RECORD, ignore_pending=True):  # `openstack.deploy` has built this cloud
+    if has_file(node, RECORD):  # `openstack.deploy` has built this cloud
         require_virtual_ips(node)
         get_topology(task.nornir.inventory)
     proxy = get_console_proxy(task.nornir.inventory)

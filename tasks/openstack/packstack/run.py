@@ -12,6 +12,7 @@ from nornir_stack import Node, RefusedError, Result, Survey, read_script, settin
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.packstack.answers import format_answer_file, get_answers
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.text import shorten_list
 
 UNIT = "nornir-stack-packstack"
@@ -108,7 +109,7 @@ def check_end(task: Task) -> Result[Progress]:
 
 def _read_progress(node: Node) -> Progress:
     script = sh(_READ, STATE, UNIT, label="read the progress of packstack")
-    return parse_progress(node.read(script, ignore_pending=True).stdout)
+    return parse_progress(observe(node, script).stdout)
 
 
 def parse_progress(text: str) -> Progress:

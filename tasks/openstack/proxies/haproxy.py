@@ -26,10 +26,12 @@ from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT, RABBITMQ_TLS_PORT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import Topology, address_of, get_topology
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.sysctl import sysctl
 from nornir_stack.tasks.system.templates import render
+from nornir_stack.tasks.system.units import write_drop_in, write_unit_file
 
 PROXY_UNIT = "haproxy-openstack.service"
 # Debian's start scripts of all services read this file after they have set DAEMON_ARGS.
@@ -137,30 +139,22 @@ def api_proxy(task: Task) -> Result[None]:
     if node.name in topology.controllers:
         node.edit_lines(START_OPTIONS, with_loopback_address, ignore_pending=True)
     unit_file = f"/etc/systemd/system/{PROXY_UNIT}"
-    node.write_file(PROXY_CONFIG, text, ignore_pending=True)
-    has_new_units = node.write_file(
-        unit_file, _render(PROXY_UNIT, config=PROXY_CONFIG, after=(UNIT, PUBLIC_UNIT)), ignore_pending=True
-    )
+    write_own_file(node, PROXY_CONFIG, text)
+    write_unit_file(node, PROXY_UNIT, _render(PROXY_UNIT, config=PROXY_CONFIG, after=(UNIT, PUBLIC_UNIT)))
     if topology.is_redundant and node.name in topology.controllers:
-        has_new_units |= _hold_clients_at_each_start(node, topology.on(node.name))
-    if has_new_units:
-        node.change("systemctl", "daemon-reload", idempotent=True)
+        _hold_clients_at_each_start(node, topology.on(node.name))
     node.run_task(restart_if_stale, unit=PROXY_UNIT, files=[PROXY_CONFIG, unit_file, PROXY_CERTIFICATE])
     return node.result()
 
 
-def _hold_clients_at_each_start(node: Node, topology: Topology) -> bool:
-    """Keep clients from an API that is still loading, whatever has started it. Return whether a unit has changed."""
+def _hold_clients_at_each_start(node: Node, topology: Topology) -> None:
+    """Keep clients from an API that is still loading, whatever has started it."""
     units = {service.name: service.units[0] for service in topology.own_services}
     units["metadata"] = "nova-api-metadata"
-    node.write_file(_HOLD_PROGRAM, f"#!/bin/sh\n{_HOLD_SCRIPT}", mode="0755", owner="root:root", ignore_pending=True)
-    is_changed = False
+    write_own_file(node, _HOLD_PROGRAM, f"#!/bin/sh\n{_HOLD_SCRIPT}", mode="0755", owner="root:root")
     for api, port in list_api_ports(topology).items():
-        folder = f"/etc/systemd/system/{units[api]}.service.d"
         text = _HOLD_DROP_IN.format(proxy=PROXY_UNIT, program=_HOLD_PROGRAM, api=api, port=port)
-        node.make_directory(folder)
-        is_changed |= node.write_file(f"{folder}/nornir-stack-hold.conf", text, ignore_pending=True)
-    return is_changed
+        write_drop_in(node, f"{units[api]}.service", text, name="nornir-stack-hold")
 
 
 def with_loopback_address(lines: list[str]) -> list[str]:

@@ -27,6 +27,7 @@ from nornir_stack.tasks.openstack.services.topology_values import CONSOLE_PATH, 
 from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.topology import Topology, get_topology, local_topology
 from nornir_stack.tasks.system.authority import certificate_names, read_secret_file, write_host_certificate
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.templates import render
@@ -76,7 +77,7 @@ def https_site(task: Task) -> Result[None]:
     files = certificate_files(node, topology)
     packages(task, present=("apache2",))
     block_default_site(node)
-    node.write_file(SITE, render_site(task.nornir.inventory, *files, host=node.name), ignore_pending=True)
+    write_own_file(node, SITE, render_site(task.nornir.inventory, *files, host=node.name))
     node.run_task(restart_if_stale, unit="apache2.service", files=[SITE, *dict.fromkeys(files)])
     return node.result()
 

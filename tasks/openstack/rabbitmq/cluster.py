@@ -14,7 +14,9 @@ from nornir_stack.tasks.openstack.security.certificates import (
 )
 from nornir_stack.tasks.openstack.services.topology_values import RABBITMQ_TLS_PORT, derive_password
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_secret
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import find_text, observe
 from nornir_stack.tasks.system.services import service
 
 _FOLDER = "/etc/rabbitmq/conf.d"
@@ -62,7 +64,7 @@ def prepare_rabbitmq(task: Task) -> Result[None]:
         "net_ticktime = 8",
     ]
     node.make_directory(_FOLDER)
-    node.write_file(_CONFIG, _HEADER + "".join(f"{option}\n" for option in options), ignore_pending=True)
+    write_own_file(node, _CONFIG, _HEADER + "".join(f"{option}\n" for option in options))
     if has_data:
         start_member(node, RABBITMQ_UNIT)
     return node.result()
@@ -72,7 +74,7 @@ def _encrypt_cluster_traffic(node: Node) -> None:
     """Let the members and rabbitmqctl use TLS (RabbitMQ's guide "Securing Cluster (Inter-node) and CLI Tool Communication")."""
     common = f'{{certfile, "{ERLANG_CERTIFICATE}"}}, {{cacertfile, "{ERLANG_AUTHORITY}"}}, {{verify, verify_peer}}'
     text = f"[{{server, [{common}, {{fail_if_no_peer_cert, true}}]}},\n {{client, [{common}]}}].\n"
-    node.write_file(_ERLANG_TLS, f"% Written by nornir_stack (openstack.deploy).\n{text}", mode="0644", ignore_pending=True)
+    write_own_file(node, _ERLANG_TLS, f"% Written by nornir_stack (openstack.deploy).\n{text}", mode="0644")
 
 
 def _name_members(node: Node) -> None:
@@ -82,9 +84,9 @@ def _name_members(node: Node) -> None:
     """
     inventory = node.task.nornir.inventory
     members = [f"{address_of(inventory.hosts[name])} {name}\n" for name in CONTROLLER.resolve(inventory)]
-    node.write_file(_ERLANG_HOSTS, "".join(members), mode="0644", ignore_pending=True)
+    write_own_file(node, _ERLANG_HOSTS, "".join(members), mode="0644")
     resolver = f'{{hosts_file, "{_ERLANG_HOSTS}"}}.\n{{lookup, [file, native]}}.\n'
-    node.write_file(_ERLANG_RESOLVER, resolver, mode="0644", ignore_pending=True)
+    write_own_file(node, _ERLANG_RESOLVER, resolver, mode="0644")
 
 
 def with_erlang_options(lines: list[str]) -> list[str]:
@@ -102,7 +104,7 @@ def _derive_cookie(task: Task) -> Secret:
 
 def _replace_cookie(node: Node) -> None:
     cookie = _derive_cookie(node.task)
-    if node.read_file(_COOKIE, ignore_pending=True) != cookie.reveal():
+    if find_text(node, _COOKIE) != cookie.reveal():
         node.change(sh(_REPLACE_COOKIE, _COOKIE, stdin=cookie), description="replace Erlang's cookie", idempotent=True)
 
 
@@ -110,7 +112,7 @@ def rabbitmq_state(task: Task) -> Result[MemberState]:
     """Show whether RabbitMQ has data on this host, and which members it sees running."""
     node = Node(task)
     read = sh(_READ, label="read the cluster of RabbitMQ")
-    return node.result(parse_rabbitmq(node.read(read, timeout=_READ_SECONDS, ignore_pending=True).text))
+    return node.result(parse_rabbitmq(observe(node, read, timeout=_READ_SECONDS).text))
 
 
 def parse_rabbitmq(text: str) -> MemberState:
@@ -131,7 +133,7 @@ def has_critical_queue(node: Node) -> bool:
 def bootstrap_rabbitmq(task: Task) -> Result[None]:
     """Start RabbitMQ for the first time."""
     node = Node(task)
-    node.write_file(_COOKIE, _derive_cookie(task), mode="0400", owner="rabbitmq:rabbitmq", ignore_pending=True)
+    write_own_file(node, _COOKIE, _derive_cookie(task), mode="0400", owner="rabbitmq:rabbitmq")
     node.run_task(service, unit=RABBITMQ_UNIT.name, state="started", enabled=True)
     return node.result()
 
@@ -145,7 +147,7 @@ def join_rabbitmq(task: Task, *, seed: str) -> Result[None]:
         f"cluster_formation.classic_config.nodes.1 = rabbit@{seed}\n"
         f"cluster_formation.classic_config.nodes.2 = rabbit@{node.name}\n"
     )
-    node.write_file(f"{_FOLDER}/51-nornir-stack-join.conf", _HEADER + discovery, ignore_pending=True)
+    write_own_file(node, f"{_FOLDER}/51-nornir-stack-join.conf", _HEADER + discovery)
     bootstrap_rabbitmq(task)
     node.change(
         "rabbitmq-queues", "--quiet", "grow", f"rabbit@{node.name}", "all", description="copy the queues", idempotent=True
@@ -156,7 +158,7 @@ def join_rabbitmq(task: Task, *, seed: str) -> Result[None]:
 def forget_rabbitmq_member(task: Task, *, member: str) -> Result[None]:
     """Remove a member that has lost its data from the cluster and from its queues. RabbitMQ refuses that if the member runs."""
     node = Node(task)
-    status = node.read(sh(_READ, label="read the cluster of RabbitMQ"), timeout=_READ_SECONDS, ignore_pending=True).text
+    status = observe(node, sh(_READ, label="read the cluster of RabbitMQ"), timeout=_READ_SECONDS).text
     name = f"rabbit@{member}"
     answer = status.partition("\n")[2]
     if not (answer or node.dry_run):

@@ -18,7 +18,9 @@ from nornir_stack.tasks.system.authority import (
     write_authority,
     write_host_certificate,
 )
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import find_text, succeeds
 
 FOLDER = AUTHORITY.rpartition("/")[0]
 PROXY_CERTIFICATE, RABBITMQ_CERTIFICATE = f"{FOLDER}/internal.pem", f"{FOLDER}/rabbitmq.pem"  # each with its key
@@ -49,9 +51,9 @@ def trust_authority(task: Task) -> Result[None]:
     packages(task, present=("ca-certificates",))
     node.make_directory(FOLDER, mode="0755", owner="root:root")
     text = write_authority(node, cloud_authority(task.nornir.inventory), AUTHORITY)
-    is_new = node.write_file(_SYSTEM_AUTHORITY, text, mode="0644", ignore_pending=True)
+    is_new = write_own_file(node, _SYSTEM_AUTHORITY, text, mode="0644")
     is_trusted = sh(_IS_TRUSTED, _SYSTEM_AUTHORITY, label="look for the CA among those of the system")
-    if is_new or not node.read(is_trusted, exit_codes=None, ignore_pending=True).ok:
+    if is_new or not succeeds(node, is_trusted):
         node.change("update-ca-certificates", idempotent=True)
     return node.result()
 
@@ -85,7 +87,7 @@ def write_qemu_certificates(node: Node) -> None:
         RefusedError: QEMU has the certificates of another CA.
     """
     authority_file, key_file = f"{QEMU_FOLDER}/ca-cert.pem", f"{QEMU_FOLDER}/server-key.pem"
-    present = node.read_file(authority_file, ignore_pending=True)
+    present = find_text(node, authority_file)
     if present and not is_own_authority(present):
         raise RefusedError(
             f"{node.name}: {QEMU_FOLDER} has certificates of others, and live migrations need this folder. Move them to another"
@@ -98,4 +100,4 @@ def write_qemu_certificates(node: Node) -> None:
     # QEMU wants four files. Each may have both the key and the certificate.
     if content := read_secret_file(node, key_file):
         for name in ("server-cert", "client-key", "client-cert"):
-            node.write_file(f"{QEMU_FOLDER}/{name}.pem", content, mode="0640", owner=owner, ignore_pending=True)
+            write_own_file(node, f"{QEMU_FOLDER}/{name}.pem", content, mode="0640", owner=owner)

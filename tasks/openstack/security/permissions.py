@@ -7,6 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.openstack.services.registry import SERVICES
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.text import format_diff
 
 DASHBOARD_SETTINGS = "/etc/openstack-dashboard/local_settings.py"
@@ -40,7 +41,7 @@ def wanted_permissions() -> dict[str, Permissions]:
 def read_permissions(node: Node, wanted: Mapping[str, Permissions]) -> dict[str, Permissions]:
     """Read those of the paths that exist, if the host has their group."""
     words = [word for path, permissions in wanted.items() for word in (path, permissions.owner.partition(":")[2])]
-    lines = node.read(sh(_READ, *words, label="read owners and modes"), ignore_pending=True).lines
+    lines = observe(node, sh(_READ, *words, label="read owners and modes")).lines
     return {path: Permissions(owner, int(mode, 8)) for owner, mode, path in map(str.split, lines) if path in wanted}
 
 

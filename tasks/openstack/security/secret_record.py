@@ -8,6 +8,8 @@ from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.services.topology_values import derive_password
 from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret
 from nornir_stack.tasks.system.master_secret import RECORD
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import has_file, read_text
 
 RESTORE_MARKER = "/var/lib/nornir-stack/site-restore"  # from site.restore, until the cloud is deployed again
 _FORMAT = StoredFormat("the record of the secret")
@@ -18,7 +20,7 @@ def _fingerprint(secret: Secret) -> Secret:
 
 
 def _read_fingerprint(node: Node) -> str:
-    return _FORMAT.parse_text(node.read_file(RECORD, ignore_pending=True) or "", where=RECORD)
+    return _FORMAT.parse_text(read_text(node, RECORD), where=RECORD)
 
 
 def require_same_secret(node: Node, *secrets: Secret) -> None:
@@ -50,7 +52,7 @@ def refuse_doubtful_new_secret(run: Run) -> None:
 def has_cloud(task: Task) -> Result[bool]:
     """Tell whether this controller belongs to a cloud that was deployed, or that is being restored."""
     node = Node(task)
-    return node.result(any(node.file_state(path, ignore_pending=True) for path in (RECORD, RESTORE_MARKER)))
+    return node.result(any(has_file(node, path) for path in (RECORD, RESTORE_MARKER)))
 
 
 def record_secret(task: Task) -> Result[None]:
@@ -59,5 +61,5 @@ def record_secret(task: Task) -> Result[None]:
     node.make_directory(RECORD.rpartition("/")[0])
     fingerprint = _fingerprint(cloud_secret(task.nornir.inventory)).reveal()
     if _read_fingerprint(node) != fingerprint:
-        node.write_file(RECORD, _FORMAT.format_text(fingerprint), mode="0600", owner="root:root", ignore_pending=True)
+        write_own_file(node, RECORD, _FORMAT.format_text(fingerprint), mode="0600", owner="root:root")
     return node.result()

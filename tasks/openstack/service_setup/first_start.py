@@ -13,8 +13,10 @@ from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
 from nornir_stack.tasks.system import text_files
 from nornir_stack.tasks.system.master_secret import derive_lasting
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import has_file
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.units import write_unit_file
+from nornir_stack.tasks.system.units import write_drop_in
 
 _MEMCACHED_CONF = "/etc/memcached.conf"
 _TOKEN_KEYS, _CREDENTIAL_KEYS = "/etc/keystone/fernet-keys", "/etc/keystone/credential-keys"
@@ -35,13 +37,13 @@ for step in client.resources_update_operations:
 def _prepare_keystone(node: Node, topology: Topology) -> None:
     node.run_task(text_files.line, path=_MEMCACHED_CONF, text=f"-l {topology.address}")
     node.run_task(restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
-    if node.file_state(f"{_TOKEN_KEYS}/0", ignore_pending=True) is None:
+    if not has_file(node, f"{_TOKEN_KEYS}/0"):
         node.make_directory(_TOKEN_KEYS, mode="0700", owner="keystone:keystone")
         # As root, the command would create a log file that the service cannot open.
         node.change(
             "runuser", "-u", "keystone", "--", "keystone-manage", "fernet_setup", description="keystone-manage fernet_setup"
         )
-    if node.file_state(f"{_CREDENTIAL_KEYS}/0", ignore_pending=True) is None:
+    if not has_file(node, f"{_CREDENTIAL_KEYS}/0"):
         _write_credential_keys(node, topology)
     if not query_as_service(node, topology, "keystone", _KEYSTONE_ENDPOINTS):
         script = sh(
@@ -60,14 +62,14 @@ def _write_credential_keys(node: Node, topology: Topology) -> None:
     for number in (1, 0):  # the primary key, and then the staged one, which marks the end
         key = urlsafe_b64encode(derive_lasting(topology.secret, f"keystone credential key {number}")).decode()
         path = f"{_CREDENTIAL_KEYS}/{number}"
-        if node.file_state(path, ignore_pending=True) is None:
-            node.write_file(path, Secret(literal=key), mode="0600", owner="keystone:keystone", ignore_pending=True)
+        if not has_file(node, path):
+            write_own_file(node, path, Secret(literal=key), mode="0600", owner="keystone:keystone")
 
 
 def _prepare_glance(node: Node, topology: Topology) -> None:
     if topology.ceph:
         node.make_directory(LOCATION_POLICY.rpartition("/")[0])
-        node.write_file(LOCATION_POLICY, LOCATION_RULES, ignore_pending=True)
+        write_own_file(node, LOCATION_POLICY, LOCATION_RULES)
         install_client(node, "glance")
 
 
@@ -78,14 +80,14 @@ def _prepare_cinder(node: Node, topology: Topology) -> None:
         node.remove_file(BACKUP_POLICY)
     else:
         node.make_directory(BACKUP_POLICY.rpartition("/")[0])
-        node.write_file(BACKUP_POLICY, NO_BACKUPS, ignore_pending=True)
+        write_own_file(node, BACKUP_POLICY, NO_BACKUPS)
 
 
 def _prepare_octavia(node: Node, topology: Topology) -> None:
     if topology.balancer_driver == "ovn":
         # The sockets of the driver agent are in /run/octavia. systemd would remove this folder when the API restarts.
-        write_unit_file(node, "octavia-api.service.d/nornir-stack.conf", "[Service]\nRuntimeDirectoryPreserve=yes\n")
-    elif node.file_state(CERTIFICATES, ignore_pending=True) is None:
+        write_drop_in(node, "octavia-api.service", "[Service]\nRuntimeDirectoryPreserve=yes\n")
+    elif not has_file(node, CERTIFICATES):
         passphrase = Secret(literal=f"{topology.lasting_password('octavia ca').reveal()}\n")
         script = sh(_CREATE_CERTIFICATES, CERTIFICATES, stdin=passphrase)
         node.change(script, description=f"create Octavia's certificates in {CERTIFICATES}")

@@ -18,6 +18,7 @@ from nornir_stack.tasks.openstack.service_setup.standby import follow_virtual_ip
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import one_uptime_check
@@ -51,7 +52,7 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
         allow_provider_networks(node)
     for path, content in wanted.own_files.items():
         node.make_directory(path.rpartition("/")[0])
-        node.write_file(path, content, ignore_pending=True)
+        write_own_file(node, path, content)
     _size_uwsgi(node, topology, wanted)
     migrate(node, topology, wanted)
     if service in PREPARE:

@@ -2,10 +2,12 @@
 
 from nornir_stack import Node, read_script
 from nornir_stack.tasks.openstack.topology import Topology
-from nornir_stack.tasks.system.units import write_unit_file
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.units import drop_in_path, write_drop_in
 
 _PROGRAM = "/usr/local/sbin/while-address"
 _SCRIPT = read_script("while_address.sh")
+_DROP_IN_NAME = "nornir-stack-standby"
 _DROP_IN = """\
 # Written by nornir_stack (openstack.deploy).
 [Unit]
@@ -21,8 +23,7 @@ RestartSec=1
 
 def follow_virtual_ip(node: Node, topology: Topology, unit: str) -> list[str]:
     """Let a unit of Debian's OpenStack packages follow the virtual IP. Return the files after whose change it must restart."""
-    drop_in = f"{unit}.service.d/nornir-stack-standby.conf"
-    node.write_file(_PROGRAM, f"#!/bin/sh\n{_SCRIPT}", mode="0755", ignore_pending=True)
+    write_own_file(node, _PROGRAM, f"#!/bin/sh\n{_SCRIPT}", mode="0755")
     text = _DROP_IN.format(program=_PROGRAM, address=topology.virtual_ips.internal_address, unit=unit)
-    write_unit_file(node, drop_in, text)
-    return [f"/etc/systemd/system/{drop_in}"]
+    write_drop_in(node, f"{unit}.service", text, name=_DROP_IN_NAME)
+    return [drop_in_path(f"{unit}.service", _DROP_IN_NAME)]

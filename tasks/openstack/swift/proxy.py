@@ -13,6 +13,8 @@ from nornir_stack.tasks.openstack.api.http_probe import probe_service
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import probe_url
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
+from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.selinux import file_context
 
@@ -94,12 +96,12 @@ def write_proxy_config(node: Node, text: str) -> list[str]:
     """Write the proxy's file. With S3, add the filter that refuses what Swift does not implement. Return the files of the proxy."""
     files = [PROXY_CONF]
     if "s3api" in proxy_config.get_pipeline(text):
-        folder = node.read(sh(_FIND_MODULES, label="find Swift's modules"), ignore_pending=True).text
+        folder = observe(node, sh(_FIND_MODULES, label="find Swift's modules")).text
         module = f"{folder}/{proxy_config.S3_FILTER}.py"
         # First, because the proxy does not start without a filter of its pipeline.
-        node.write_file(module, _S3_FILTER.read_text(encoding="utf-8"), mode="0644", ignore_pending=True)
+        write_own_file(node, module, _S3_FILTER.read_text(encoding="utf-8"), mode="0644")
         files.append(module)
-    node.write_file(PROXY_CONF, proxy_config.with_s3_filter(text), owner=GROUP, ignore_pending=True)
+    write_own_file(node, PROXY_CONF, proxy_config.with_s3_filter(text), owner=GROUP)
     return files
 
 

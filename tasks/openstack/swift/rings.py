@@ -34,6 +34,7 @@ from nornir_stack import (
 )
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.topology import STORAGE, address_of, get_topology
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.text import url_host
 
 SERVERS = {"account": 6202, "container": 6201, "object": 6200}
@@ -162,7 +163,7 @@ def make_rings(task: Task, *, known: Mapping[str, str] | None = None) -> Result[
     """
     node = Node(task)
     wanted = get_layout(task.nornir.inventory)
-    have = parse_rings(node.read(sh(_READ_RINGS, label="read Swift's rings"), ignore_pending=True).stdout).rings
+    have = parse_rings(observe(node, sh(_READ_RINGS, label="read Swift's rings")).stdout).rings
     for kind in SERVERS:
         if kind not in have:
             same = (known or {}).get(kind, "")

@@ -18,7 +18,9 @@ from nornir_stack.tasks.openstack.swift.proxy import GROUP, PROXY_CONF, write_pr
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_rings, ring_status
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system import text_files
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import find_text, observe, read_text
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import one_uptime_check, service
 
@@ -55,7 +57,7 @@ def prepare_storage(task: Task) -> Result[None]:
     devices = settings_of(task.host, SwiftSettings).devices
     mounted = _list_mounted(node, devices)
     folders = [device for device in devices if device not in mounted]
-    conf = node.read_file(OBJECTS, ignore_pending=True) or ""
+    conf = read_text(node, OBJECTS)
     if folders and proxy_config.get_section(conf, "DEFAULT").get("mount_check", "").lower() in _TRUE:
         # As a plain folder the device would fill the system disk.
         raise RefusedError(
@@ -114,14 +116,14 @@ def _run_unit(node: Node, name: str) -> None:
 
 
 def _list_mounted(node: Node, devices: Sequence[str]) -> set[str]:
-    lines = node.read(sh(_MOUNTED_DEVICES, *devices, label="list Swift's devices"), ignore_pending=True).stdout.splitlines()
+    lines = observe(node, sh(_MOUNTED_DEVICES, *devices, label="list Swift's devices")).stdout.splitlines()
     return {device for device in devices if f"mounted {device}" in lines}
 
 
 def _start_rsync(node: Node, addresses: Sequence[str]) -> None:
     """Start rsync for the replicators. It accepts copies from storage nodes only."""
     node.make_directory("/etc/rsyncd.d")
-    node.write_file(MODULES, rsync_modules(addresses), ignore_pending=True)
+    write_own_file(node, MODULES, rsync_modules(addresses))
     node.run_task(text_files.line, path=RSYNCD, text=_INCLUDE)
     node.run_task(restart_if_stale, unit="rsync.service", files=[RSYNCD, MODULES])
 
@@ -143,7 +145,7 @@ def rsync_modules(addresses: Sequence[str]) -> str:
 def _set_hash_values(node: Node) -> None:
     """Set Swift's two secret hash values, if they are not set. With other values Swift would not find existing objects."""
     topology = get_topology(node.task.nornir.inventory)
-    have = proxy_config.get_section(node.read_file(HASHES, ignore_pending=True) or "", "swift-hash")
+    have = proxy_config.get_section(read_text(node, HASHES), "swift-hash")
     words = {
         key: topology.lasting_password(f"swift {key}")
         for key in ("swift_hash_path_suffix", "swift_hash_path_prefix")
@@ -155,13 +157,13 @@ def _set_hash_values(node: Node) -> None:
 
 def _configure_proxy(node: Node) -> list[str]:
     topology = get_topology(node.task.nornir.inventory)
-    text = node.read_file(PROXY_CONF, ignore_pending=True)
+    text = find_text(node, PROXY_CONF)
     if text is None:
         raise RefusedError(f"{node.name}: {PROXY_CONF} does not exist. Install Swift's proxy first.")
     by = proxy_config.KeystoneLogin(topology.keystone_url, "swift", "service", topology.password("keystone swift").reveal())
     new = proxy_config.with_keystone(text, by, topology.keystone_url)
     new = proxy_config.with_defaults(new, LOOPBACK, topology.workers)
-    realms = parse_ini(node.read_file(_SYNC_REALMS, ignore_pending=True) or "", dialect="paste")
+    realms = parse_ini(read_text(node, _SYNC_REALMS), dialect="paste")
     if not set(realms) - {"DEFAULT"}:
         new = proxy_config.without_container_sync(new)
     return write_proxy_config(node, new)

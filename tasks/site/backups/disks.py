@@ -8,6 +8,7 @@ from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.openstack.backups.resources import POOLS
 from nornir_stack.tasks.site.backups.catalog import DISK, Identity
 from nornir_stack.tasks.site.backups.store import run_restic
+from nornir_stack.tasks.system.present_state import observe
 
 SNAPSHOT = "nornir-stack-backup"
 _LIST = read_script("list_disks.sh")
@@ -29,10 +30,10 @@ def remove_snapshots(task: Task) -> Result[None]:
     """Remove the snapshots that a backup has left, and the disks that Cinder and Glance could only move to the trash because of them."""
     node = Node(task)
     find = sh(_FIND_SNAPSHOTS, SNAPSHOT, *POOLS, label="find the snapshots of a backup")
-    for snapshot in node.read(find, timeout=_LIST_SECONDS, ignore_pending=True).lines:
+    for snapshot in observe(node, find, timeout=_LIST_SECONDS).lines:
         node.change("rbd", "snap", "remove", "--no-progress", "--", snapshot, description=f"remove {snapshot}")
     find = sh(_FIND_TRASH, SNAPSHOT, *POOLS, label="find them in the trash")
-    for line in node.read(find, timeout=_LIST_SECONDS, ignore_pending=True).lines:
+    for line in observe(node, find, timeout=_LIST_SECONDS).lines:
         pool, disk, name = line.split(" ", 2)
         words = ("--no-progress", "--pool", pool, "--image-id", disk)
         node.change("rbd", "snap", "remove", *words, "--snap", SNAPSHOT, description=f"remove {pool}/{name}@{SNAPSHOT}")

@@ -17,6 +17,7 @@ from nornir_stack.tasks.openstack.backups.saved_files import service_files
 from nornir_stack.tasks.site.backups.catalog import DATABASES, FILES, SYSTEM, Identity
 from nornir_stack.tasks.site.backups.store import read_stored_file, run_restic
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import has_file
 
 WORK = "/var/lib/nornir-stack/site-backup"
 DATABASE_FOLDER = f"{WORK}/databases"
@@ -55,7 +56,7 @@ def _save(node: Node, tags: str, paths: Sequence[str], *, left_out: Sequence[str
 def remove_work_folder(task: Task) -> Result[None]:
     """Delete the local copies that a backup has made."""
     node = Node(task)
-    if node.file_state(WORK, ignore_pending=True):
+    if has_file(node, WORK):
         node.change("rm", "-rf", "--", WORK, description="clean up the local copies", idempotent=True)
     return node.result()
 

@@ -12,6 +12,7 @@ from nornir_stack.tasks.openstack.security.secret_record import RESTORE_MARKER
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, parse_record
 from nornir_stack.tasks.system.master_secret import RECORD
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.text import parse_lists
 
@@ -88,7 +89,7 @@ def mark_restore(task: Task, *, label: str, phase: str) -> Result[None]:
     """Note how far a restore is on this host, so that the next run continues it."""
     node = Node(task)
     node.make_directory(RESTORE_MARKER.rpartition("/")[0])
-    node.write_file(RESTORE_MARKER, _MARKER_FORMAT.format_text(f"{label} {phase}\n"), ignore_pending=True)
+    write_own_file(node, RESTORE_MARKER, _MARKER_FORMAT.format_text(f"{label} {phase}\n"))
     return node.result()
 
 

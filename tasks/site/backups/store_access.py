@@ -16,7 +16,9 @@ from nornir_stack.tasks.openstack.topology import address_of, cloud_password
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import READ_CONTENTS, SSH_CONFIG, SSH_FOLDER, get_store, read_from
 from nornir_stack.tasks.system.derived_ssh_keys import derive_public_key, write_private_key
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import succeeds
 
 USER = "cloud-backup"
 _HOME = "/var/lib/cloud-backup"
@@ -73,7 +75,7 @@ def serve_store(task: Task) -> Result[None]:
     node, inventory = Node(task), task.nornir.inventory
     folder = get_store(inventory).folder
     packages(task, present=("rclone",))
-    if not node.read("id", USER, exit_codes=None, ignore_pending=True).ok:
+    if not succeeds(node, "id", USER):
         # Without PAM, sshd refuses a user with the default password, which means "locked".
         node.change("useradd", "--system", "--user-group", f"--home-dir={_HOME}", "--shell=/bin/sh", "--password=*", USER)
     node.make_directory(f"{_HOME}/.ssh", mode="0755")
@@ -84,7 +86,7 @@ def serve_store(task: Task) -> Result[None]:
     state = node.file_state(folder, ignore_pending=True)
     if state is None:
         node.change(sh('umask 022; mkdir -p -- "$1" && chmod 700 -- "$1"', folder, label=f"create {folder}"), idempotent=True)
-    if not node.read("runuser", "-u", USER, "--", "test", "-w", folder, exit_codes=None, ignore_pending=True).ok:
+    if not succeeds(node, "runuser", "-u", USER, "--", "test", "-w", folder):
         node.change("chown", "-R", "--", f"{USER}:", folder, idempotent=True)  # it may be a copy from another host
         if not node.dry_run and not node.read("runuser", "-u", USER, "--", "test", "-w", folder, exit_codes=None).ok:
             raise RefusedError(f"{node.name}: the user {USER} cannot enter {folder}. Choose another 'site_backup: folder'.")
@@ -114,9 +116,9 @@ def install_client(task: Task, *, host_keys: tuple[str, ...]) -> Result[None]:
     port = server.get_connection_parameters("ssh").port or 22
     node.make_directory(SSH_FOLDER, mode="0700", owner="root:root")
     write_private_key(node, f"{SSH_FOLDER}/key", _client_secret(inventory), owner="root:root")
-    node.write_file(f"{SSH_FOLDER}/known_hosts", "".join(f"store {key}\n" for key in host_keys), ignore_pending=True)
+    write_own_file(node, f"{SSH_FOLDER}/known_hosts", "".join(f"store {key}\n" for key in host_keys))
     options = _SSH_OPTIONS.format(address=address, port=port, user=USER, folder=SSH_FOLDER)
-    node.write_file(SSH_CONFIG, options, ignore_pending=True)
+    write_own_file(node, SSH_CONFIG, options)
     return node.result()
 
 

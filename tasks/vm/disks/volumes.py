@@ -10,6 +10,7 @@ from xml.etree import ElementTree as ET
 
 from nornir_stack import LibvirtClient, Node, RefusedError
 from nornir_stack.settings import Size
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths, read_domain_xml
 
@@ -260,7 +261,7 @@ def enlarge(node: Node, spec: VolumeSpec, volume: Volume, vm: str) -> None:
     if others := [name for name in users if name != vm]:
         raise RefusedError(f"{vm}: disk {spec.volume_name} is open in {', '.join(others)}, and was not enlarged.")
     # libvirt cannot resize logical volumes. It notices their new size when it refreshes the pool, which is the last step.
-    if spec.logical and int(node.read("blockdev", "--getsize64", volume.path, ignore_pending=True).text) < size:
+    if spec.logical and int(observe(node, "blockdev", "--getsize64", volume.path).text) < size:
         description = f"enlarge {volume.path} to {Size(size)}"
         node.change("lvextend", "--size", f"{size}b", volume.path, description=description)
 
@@ -281,7 +282,7 @@ def enlarge(node: Node, spec: VolumeSpec, volume: Volume, vm: str) -> None:
 def _extent(node: Node, path: str) -> int:
     """Return the bytes of an extent in the volume group of a logical volume (vgs(8))."""
     words = ("vgs", "--noheadings", "--nosuffix", "--units", "b", "-o", "vg_extent_size", path.split("/")[2])
-    return int(node.read(*words, ignore_pending=True).text)
+    return int(observe(node, *words).text)
 
 
 def _vms_using(link: virConnect, path: str) -> list[str]:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Selector, Survey, bind, settings_of, sh
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.system.support import KVM
 from nornir_stack.tasks.vm.guest.specs import sizes_of
 from nornir_stack.tasks.vm.hypervisor.capacity import Reservation, check_capacity
@@ -45,7 +46,7 @@ def check_hardware(run: Run, machines: Selector, kvm_hosts: Sequence[str], *, na
 def read_hardware(task: Task, *, kvm_hosts: Sequence[str]) -> Result[Hardware]:
     """Show the processors and the memory of a machine. If it is one of `kvm_hosts`, also show whether KVM works."""
     node, inventory = Node(task), task.nornir.inventory
-    cpus, kib = node.read(sh(_READ, label="read processors and memory"), ignore_pending=True).lines
+    cpus, kib = observe(node, sh(_READ, label="read processors and memory")).lines
     needs_kvm = node.name in kvm_hosts
     sizes = {name: sizes_of(inventory.hosts[name], vm) for name, vm in vms_of(node.name, inventory).items()}
     hardware = Hardware(

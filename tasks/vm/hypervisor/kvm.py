@@ -3,6 +3,7 @@
 from typing import Literal
 
 from nornir_stack import Node, read_script, sh
+from nornir_stack.tasks.system.present_state import observe
 
 # `untried`: the machine has /dev/kvm, but QEMU or a kernel for the trial is missing.
 type KvmState = Literal["works", "untried", "broken", "missing"]
@@ -17,7 +18,7 @@ _PROBLEMS = {
 
 def read_kvm(node: Node) -> KvmState:
     """Boot the machine's own kernel with KVM, without a disk."""
-    has_device, *programs = node.read(sh(_FIND, label="look for KVM"), ignore_pending=True).lines
+    has_device, *programs = observe(node, sh(_FIND, label="look for KVM")).lines
     if has_device != "yes":
         return "missing"
     if not programs:
@@ -29,7 +30,7 @@ def read_kvm(node: Node) -> KvmState:
 def boots_with_kvm(node: Node, kernel: str, qemu: str) -> bool:
     """Tell whether this QEMU boots the kernel with KVM."""
     probe = sh(KVM_PROBE, kernel, qemu, label="boot a kernel with KVM")
-    return "Kernel panic" in node.read(probe, exit_codes=None, ignore_pending=True, timeout=_TIMEOUT).stdout
+    return "Kernel panic" in observe(node, probe, exit_codes=None, timeout=_TIMEOUT).stdout
 
 
 def describe_kvm_problem(state: KvmState) -> str:

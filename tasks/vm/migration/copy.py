@@ -11,6 +11,7 @@ from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, command, read_script, settings_of, sh
 from nornir_stack.tasks.system import known_hosts as hostkeys
+from nornir_stack.tasks.system.present_state import observe
 from nornir_stack.tasks.vm.disks.volumes import refresh_pools, stream_copy
 from nornir_stack.tasks.vm.libvirt_xml.domain import host_key_of, migration_id_of, read_domain_xml, relocated_xml
 from nornir_stack.tasks.vm.lifecycle import read_domains, set_autostart, with_domain
@@ -182,7 +183,7 @@ def _rename_copies(node: Node, paths: Iterable[str]) -> None:
 
 def _check_not_same_file(node: Node, path: str, stamp: str) -> None:
     """Raise RefusedError if both hypervisors have the same file. Then the deletion of the old VM would delete the new one."""
-    if node.read("stat", "-c", STAMP_FORMAT, path, exit_codes=None, ignore_pending=True).text == stamp:
+    if observe(node, "stat", "-c", STAMP_FORMAT, path, exit_codes=None).text == stamp:
         raise RefusedError(
             f"{path} is the same file on both hypervisors, on shared storage. Nothing was changed. Start the VM, then migrate "
             "it with live=yes."
@@ -191,7 +192,7 @@ def _check_not_same_file(node: Node, path: str, stamp: str) -> None:
 
 def _checksum(node: Node, path: str) -> str:
     script = sh(CHECKSUMS, path, label=f"checksum {path}")
-    return node.read(script, timeout=CHECKSUM_SECONDS, ignore_pending=True).text.partition(" ")[0]
+    return observe(node, script, timeout=CHECKSUM_SECONDS).text.partition(" ")[0]
 
 
 def _rebase(node: Node, manifest: Manifest, new_paths: Mapping[str, str]) -> None:

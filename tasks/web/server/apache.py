@@ -10,6 +10,7 @@ from nornir_stack import Node, Result, Secret, settings_of
 from nornir_stack.tasks.system.distributions import Family
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
 from nornir_stack.tasks.system.restart_if_stale import is_stale
 from nornir_stack.tasks.system.services import reload_service, service, service_status
@@ -45,9 +46,9 @@ def apache(task: Task) -> Result[str]:
     for name in _FPM[family.name]:
         node.run_task(_start_php, php_unit=f"{name}.service", unit=unit)
     # In a dry run on an empty host the packages would create the folders.
-    node.write_file(mine.page, text, mode="0640", owner=f"root:{_GROUPS[family.name]}", ignore_pending=True)
+    write_own_file(node, mine.page, text, mode="0640", owner=f"root:{_GROUPS[family.name]}")
     path = f"{family.path('apache-config')}/{_CONFIG}"
-    if node.write_file(path, config, ignore_pending=True) or is_stale(node, unit, [path], reload=True, ignore_pending=True):
+    if write_own_file(node, path, config) or is_stale(node, unit, [path], reload=True, ignore_pending=True):
         node.run_task(_reload_if_running, unit=unit)
     node.run_task(service, unit=unit, state="started", enabled=True)
     return node.result(mine.page)

@@ -4,6 +4,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import DatabaseError, DryRunUnknownError, MySqlClient, Node, Result, role, settings_of
+from nornir_stack.tasks.system.present_state import read_rows
 from nornir_stack.tasks.web.settings import Web
 
 _NO_TABLE = (1146, 1049)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR
@@ -44,7 +45,7 @@ def list_tables(inventory: Inventory) -> tuple[str, ...]:
 
 def _has_row(node: Node, name: str) -> bool:
     try:
-        return bool(MySqlClient(node).read(f"SELECT 1 FROM {name} LIMIT 1", ignore_pending=True))  # noqa: S608  safe names, see list_tables
+        return bool(read_rows(MySqlClient(node), f"SELECT 1 FROM {name} LIMIT 1"))  # noqa: S608  safe names, see list_tables
     except DatabaseError as error:
         if error.code in _NO_TABLE:
             return False

@@ -22,6 +22,7 @@ from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.services.topology_values import CephStorage
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import read_text, succeeds
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.services import service
 from nornir_stack.tasks.vm.guest.specs import reserved_memory
@@ -87,7 +88,7 @@ def compute_node(task: Task) -> Result[None]:
     packages(task, present=(*nova.COMPUTE_PACKAGES, *neutron.COMPUTE_PACKAGES[topology.network_driver]), no_start=True)
     if topology.uses_iscsi:
         node.run_task(initiator)
-    present = node.read_file(nova.NOVA_CONF, ignore_pending=True) or ""
+    present = read_text(node, nova.NOVA_CONF)
     is_free = task.host.has_parent_group("hypervisor") and not get_values(present, "DEFAULT", "reserved_host_memory_mb")
     reserved = reserved_memory(task.host, task.nornir.inventory) if is_free else 0
     resume = not get_values(present, "DEFAULT", nova.RESUME)
@@ -121,7 +122,7 @@ def _give_access_to_ceph(node: Node, ceph: CephStorage) -> None:
     for user, uuid in ceph.secrets.items():
         key = derive_key(node.task.nornir.inventory, f"client.{user}")
         has_key = sh(_HAS_KEY, uuid, stdin=key, label=f"compare the key of {user} in libvirt")
-        if not node.read(has_key, exit_codes=None, ignore_pending=True).ok:
+        if not succeeds(node, has_key):
             node.change(sh(_SET_KEY, uuid, user, stdin=key), description=f"give libvirt the key of {user}", idempotent=True)
 
 

@@ -12,7 +12,9 @@ from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.services.nova import MIGRATION_PORT
 from nornir_stack.tasks.openstack.topology import COMPUTE, address_of, get_topology
 from nornir_stack.tasks.system.derived_ssh_keys import write_private_key
+from nornir_stack.tasks.system.own_files import write_own_file
 from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.present_state import has_file
 from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
 from nornir_stack.tasks.system.templates import render
 from nornir_stack.tasks.system.units import write_unit_file
@@ -35,7 +37,7 @@ def migration_access(task: Task) -> Result[None]:
     addresses = {name: address_of(inventory.hosts[name]) for name in COMPUTE.resolve(inventory)}
     if topology.compute_driver == "fake":
         return node.result()
-    if len(addresses) == 1 and node.file_state(FOLDER, ignore_pending=True) is None:
+    if len(addresses) == 1 and not has_file(node, FOLDER):
         return node.result()
 
     packages(task, present=("openssh-client", "openssh-server"), no_start=True)
@@ -58,7 +60,7 @@ def migration_access(task: Task) -> Result[None]:
         CLIENT_CONFIG: _render("ssh_config", values),
     }
     for path, text in files.items():
-        node.write_file(path, text, mode="0644", ignore_pending=True)
+        write_own_file(node, path, text, mode="0644")
     write_unit_file(node, UNIT, _render("sshd.service", values))
     node.run_task(restart_if_stale, unit=UNIT, files=[server_config, unit_file, f"{FOLDER}/host_key"])
     return node.result()
