@@ -35,7 +35,7 @@ from nornir_stack.inventory.hosts_and_groups import Entry as InventoryEntry
 from nornir_stack.inventory.networks import Network
 from nornir_stack.inventory.roles import EVERYONE, known_roles
 from nornir_stack.signatures import without_alias
-from nornir_stack.tasks.system import support
+from nornir_stack.tasks.system import supported_systems as support
 from nornir_stack.text import join_words
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from nornir.core.task import Task
 import nornir_stack
 from nornir_stack import Chain, Node, Stage, all_hosts
 from nornir_stack.tasks import system
-lazy from nornir_stack.tasks.system.templates import render
+lazy from nornir_stack.tasks.system.files.templates import render
 
 
 def work(task: Task) -> None:

@@ -5,6 +5,8 @@ from .arbitrator import ARBITRATOR as ARBITRATOR
 from .arbitrator import deploy_arbitrator as deploy_arbitrator
 from .backup import backup as backup
 from .change_address import change_address as change_address
+from .check_schema import check_schema as check_schema
+from .check_tls import check_tls as check_tls
 from .compare_members import compare_members as compare_members
 from .deploy import deploy as deploy
 from .enable_tls import enable_tls as enable_tls
@@ -29,8 +31,6 @@ from .restore_database import restore_database as restore_database
 from .restore_drill import test_restore as test_restore
 from .rolling_restart import rolling_restart as rolling_restart
 from .rotate_password import rotate_password as rotate_password
-from .schema_check import check_schema as check_schema
 from .settings import Galera as Galera
 from .status import status as status
-from .tls_check import check_tls as check_tls
 from .upgrade import upgrade as upgrade

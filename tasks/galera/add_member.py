@@ -6,6 +6,7 @@ from nornir_stack import Check, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, open_ports_if_declared, update_members
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.observe import choose_place
+from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.actions import discard_data
 from nornir_stack.tasks.galera.member.declared import DB
@@ -23,7 +24,6 @@ from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_addre
 from nornir_stack.tasks.galera.setup.install import enable_service, install_packages, open_galera_ports, write_config
 from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, health_stage
 from nornir_stack.tasks.galera.steps.stages import PlanContext, describe_archive, start_members
-from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
 
 

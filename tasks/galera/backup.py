@@ -37,15 +37,15 @@ from nornir_stack.tasks.galera.backups.plan import (
 )
 from nornir_stack.tasks.galera.backups.run import install_tools, receive_backup, take_backup
 from nornir_stack.tasks.galera.backups.verify import delete_backups, remove_failed, remove_unfinished, verify_backup
+from nornir_stack.tasks.galera.check_schema import incomplete_backup_warnings, list_local_tables
 from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
-from nornir_stack.tasks.galera.schema_check import incomplete_backup_warnings, list_local_tables
 from nornir_stack.tasks.galera.steps.checks import is_ready
 from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.system.transfer import new_tls_identity
+from nornir_stack.tasks.system.files.between_hosts import new_tls_identity
 
 _WITHOUT_BACKUP = "To continue without a backup, use backup_first=no. Then you cannot undo a failure."
 

@@ -6,6 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, RefusedError, Result, Run, Stage, Survey, bind, chain, hosts, settings_of
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
+from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.health_endpoint import drain, health_endpoint
 from nornir_stack.tasks.galera.member.declared import DB, member_addresses
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
@@ -18,14 +19,13 @@ from nornir_stack.tasks.galera.setup.install import declared_config, open_galera
 from nornir_stack.tasks.galera.steps.checks import check_replication, has_joined
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import return_to_service, safe_to_stop, still_drained
-from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import set_server
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.system.facts import facts
-from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.firewalls.open_ports import firewall
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.text import join_words
 

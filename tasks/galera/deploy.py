@@ -6,7 +6,8 @@ from functools import partial
 
 from nornir_stack import RefusedError, Run, Survey, bind, chain
 from nornir_stack.tasks.galera.backups.markers import require_no_unfinished_restore
-from nornir_stack.tasks.galera.heartbeat import create_heartbeat
+from nornir_stack.tasks.galera.check_tls import tls_preflight
+from nornir_stack.tasks.galera.client_view.heartbeat import create_heartbeat
 from nornir_stack.tasks.galera.member.declared import DB, get_vendor
 from nornir_stack.tasks.galera.member.observe import last_member_status, member_status, member_status_for_start
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
@@ -37,7 +38,6 @@ from nornir_stack.tasks.galera.steps.checks import (
 )
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, observe_maintenance
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
-from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
 from nornir_stack.text import join_words
 

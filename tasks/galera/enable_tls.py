@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, chain, hosts, settings_of
+from nornir_stack.tasks.galera.check_tls import TlsState, certificate_problems, observe_tls
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.planning.restart_order import RestartStep, left_drained, plan_restart_order
 from nornir_stack.tasks.galera.settings import Galera
@@ -21,9 +22,8 @@ from nornir_stack.tasks.galera.setup.install import write_config
 from nornir_stack.tasks.galera.steps.checks import check_replication
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import member_chain
-from nornir_stack.tasks.galera.tls_check import TlsState, certificate_problems, observe_tls
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.system.authority import new_authority
+from nornir_stack.tasks.system.keys.certificate_authority import new_authority
 from nornir_stack.text import join_words
 
 COMMAND = "galera.enable_tls"

@@ -6,6 +6,7 @@ from functools import partial
 
 from nornir_stack import ConnectReason, Run, Survey, chain
 from nornir_stack.tasks.galera.backups.restore_run import forget_restore
+from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
@@ -14,7 +15,6 @@ from nornir_stack.tasks.galera.planning.plan import Blocked, Decision, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery, plan_unblocking
 from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, members_except
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
-from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.text import join_words
 
 _ALL_EMPTY = (

@@ -23,6 +23,7 @@ from nornir_stack.tasks.galera.backups.restore_run import (
 )
 from nornir_stack.tasks.galera.backups.return_to_service import check_clients, enable_restored_events, open_to_clients
 from nornir_stack.tasks.galera.backups.target import future_problems, parse_target
+from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.list_backups import read_stores
 from nornir_stack.tasks.galera.member.observe import last_member_status
 from nornir_stack.tasks.galera.planning.member import Member
@@ -39,7 +40,6 @@ from nornir_stack.tasks.galera.setup.install import (
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
 from nornir_stack.tasks.galera.steps.checks import check_replication, describe_cluster, members_except
 from nornir_stack.tasks.galera.steps.stages import PlanContext, build_stages, start_members
-from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.system.hostnames import hosts_file
 
 _CLOUD_ADVICE = "The backup has the passwords of its time. Run site.deploy_cloud if the secret of the cloud has changed since."

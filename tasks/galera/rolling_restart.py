@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Survey, bind, chain
+from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_member, require_no_leftovers
 from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
@@ -14,7 +15,6 @@ from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade, refres
 from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import member_chain
-from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 
 _PREFLIGHT_SECONDS = 180.0  # package managers may answer slowly

@@ -8,9 +8,15 @@ from nornir.core.task import Task
 from nornir_stack import Duration, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.backups.markers import unfinished_restore_problems
-from nornir_stack.tasks.galera.clients import ClientView, client_path_problems, describe_effect, describe_writes, login_warnings
+from nornir_stack.tasks.galera.client_view.heartbeat import read_heartbeat_password, try_as_client
+from nornir_stack.tasks.galera.client_view.verdict import (
+    ClientView,
+    client_path_problems,
+    describe_effect,
+    describe_writes,
+    login_warnings,
+)
 from nornir_stack.tasks.galera.comparison.record import list_recorded_differences
-from nornir_stack.tasks.galera.heartbeat import read_heartbeat_password, try_as_client
 from nornir_stack.tasks.galera.list_backups import local_backups, place_problems
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.ist_window import describe_ist_window
@@ -32,7 +38,7 @@ from nornir_stack.tasks.galera.setup.accounts import find_blocked_logins
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
 from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.system.textfile import write_textfile
+from nornir_stack.tasks.system.metrics.textfile import write_textfile
 from nornir_stack.text import join_words
 
 METRICS_FILE = "galera.prom"

@@ -11,6 +11,7 @@ from nornir_stack.tasks.galera.backup import backup_after_change, backup_before_
 from nornir_stack.tasks.galera.backups.catalog import unread_store_problems
 from nornir_stack.tasks.galera.backups.observe import choose_place
 from nornir_stack.tasks.galera.backups.releases import release_of
+from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.list_backups import read_stores
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
@@ -42,7 +43,6 @@ from nornir_stack.tasks.galera.steps.checks import check_replication
 from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
 from nornir_stack.tasks.galera.steps.rolling import member_chain
 from nornir_stack.tasks.galera.steps.upgrade_preflight import observe_preflight
-from nornir_stack.tasks.galera.tls_check import tls_preflight
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 
 _PREFLIGHT_SECONDS = 300.0  # package managers may answer slowly

@@ -16,10 +16,10 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
 )
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress, load_balancers
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.present_state import find_text, has_file, observe
-from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.probes.present_state import find_text, has_file, observe
 from nornir_stack.tasks.system.sysctl import sysctl
-from nornir_stack.tasks.system.units import drop_in_path, write_unit_file
+from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.systemd.unit_files import drop_in_path, write_unit_file
 
 UNIT = "nornir-stack-virtual-address.service"
 _UNITS = "/etc/systemd/system"

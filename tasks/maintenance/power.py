@@ -24,7 +24,7 @@ from nornir_stack.tasks.openstack.declared.cloud_host import INSTANCES
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines
 from nornir_stack.tasks.system.reboot import AFTER_ANSWER
-from nornir_stack.tasks.system.services import one_uptime_check, service
+from nornir_stack.tasks.system.systemd.services import one_uptime_check, service
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.text import join_words
 

@@ -11,7 +11,7 @@ from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT
 from nornir_stack.tasks.openstack.services.registry import all_units
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.services import list_running
+from nornir_stack.tasks.system.systemd.services import list_running
 
 type Group = Literal["services", "web", "messages", "balancer"]
 GROUPS: tuple[Group, ...] = ("services", "web", "messages", "balancer")

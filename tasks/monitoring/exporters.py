@@ -11,14 +11,14 @@ from nornir_stack import MySqlClient, Node, RefusedError, Result, UsageError, se
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.loadbalancer.haproxy_config import METRICS_PORT
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.firewall import firewall
-from nornir_stack.tasks.system.metrics_clients import metrics_clients
-from nornir_stack.tasks.system.own_files import write_own_file
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.restart_if_stale import is_stale
-from nornir_stack.tasks.system.services import check_restart, service, service_status
-from nornir_stack.tasks.system.templates import render
-from nornir_stack.tasks.system.units import drop_in_path, write_drop_in
+from nornir_stack.tasks.system.files.own_files import write_own_file
+from nornir_stack.tasks.system.files.templates import render
+from nornir_stack.tasks.system.firewalls.open_ports import firewall
+from nornir_stack.tasks.system.metrics.clients import metrics_clients
+from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale
+from nornir_stack.tasks.system.systemd.services import check_restart, service, service_status
+from nornir_stack.tasks.system.systemd.unit_files import drop_in_path, write_drop_in
 
 NODE_PORT = 9100
 MYSQLD_PORT = 9104

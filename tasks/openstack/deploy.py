@@ -64,7 +64,7 @@ from nornir_stack.tasks.openstack.topology import (
     local_topology,
 )
 from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.system.master_secret import require_strong
+from nornir_stack.tasks.system.keys.master_secret import require_strong
 
 _LOGIN_PAGE = "/horizon/auth/login/"
 _OK = 200

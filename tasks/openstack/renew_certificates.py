@@ -20,9 +20,9 @@ from nornir_stack.tasks.openstack.security.secret_record import require_same_sec
 from nornir_stack.tasks.openstack.services.neutron import OVN_FOLDER, OVN_METADATA_AGENT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, Topology, get_topology
-from nornir_stack.tasks.system.authority import expires_soon
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.services import list_running
+from nornir_stack.tasks.system.keys.certificate_authority import expires_soon
+from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.systemd.services import list_running
 
 # The copy of Galera's CA is not ours to renew.
 _FILES = (

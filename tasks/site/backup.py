@@ -42,7 +42,7 @@ from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, FAILED_CHECK, failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, LastBackup, format_record
-from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.files.own_files import write_own_file
 from nornir_stack.tasks.vm.settings import HYPERVISORS, machine_of
 from nornir_stack.text import join_words, shorten_list
 

@@ -11,7 +11,7 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.openstack.upkeep.status import report_status
-from nornir_stack.tasks.system.textfile import write_textfile
+from nornir_stack.tasks.system.metrics.textfile import write_textfile
 
 
 @chain("site.status", hosts=CLOUD_HOSTS | CLOUD, needs=[OpenStackClient], locks=False)

@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, format_size, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.distributions import DEBIAN, REDHAT, Family, detect_family, parse_os_release
-from nornir_stack.tasks.system.support import system_notes
+from nornir_stack.tasks.system.supported_systems import system_notes
 
 SelinuxMode = Literal["enforcing", "permissive", "disabled", "absent"]
 

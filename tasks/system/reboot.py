@@ -19,7 +19,7 @@ from nornir_stack import (
     read_script,
     sh,
 )
-from nornir_stack.tasks.system.present_state import observe
+from nornir_stack.tasks.system.probes.present_state import observe
 from nornir_stack.text import join_words, parse_lists
 
 REBOOT_SECONDS = 600.0

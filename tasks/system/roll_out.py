@@ -18,11 +18,11 @@ from nornir_stack import (
     sh,
 )
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.package_managers.transaction import PackageState
-from nornir_stack.tasks.system.packages import MANAGERS, PackageManager, check_request, packages
-from nornir_stack.tasks.system.present_state import observe
-from nornir_stack.tasks.system.restart_if_stale import read_times, started_before_change
-from nornir_stack.tasks.system.services import SETTLE_SECONDS, check_min_uptime, read_unit, restart_unit, wait_for_start
+from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.software.packages import MANAGERS, PackageManager, check_request, packages
+from nornir_stack.tasks.system.software.transaction import PackageState
+from nornir_stack.tasks.system.systemd.restart_if_stale import read_times, started_before_change
+from nornir_stack.tasks.system.systemd.services import SETTLE_SECONDS, check_min_uptime, read_unit, restart_unit, wait_for_start
 from nornir_stack.tasks.system.wait_for import Endpoint, check_endpoint, wait_for
 
 # While a rollout is unfinished, a file with the name of the package has the version to go back to. A boot starts the service anyway.

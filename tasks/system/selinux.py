@@ -6,7 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.facts import SelinuxMode
-from nornir_stack.tasks.system.present_state import observe
+from nornir_stack.tasks.system.probes.present_state import observe
 from nornir_stack.text import format_diff
 
 _READ_MODE = read_script("read_selinux_mode.sh")

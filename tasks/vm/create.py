@@ -14,9 +14,9 @@ from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.settings import Size
-from nornir_stack.tasks.system import known_hosts as hostkeys
-from nornir_stack.tasks.system.present_state import observe
-from nornir_stack.tasks.system.support import KVM
+from nornir_stack.tasks.system.keys.known_hosts import add_known_host, generate_host_key
+from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.supported_systems import KVM
 from nornir_stack.tasks.vm import hotplug
 from nornir_stack.tasks.vm.disks import volumes
 from nornir_stack.tasks.vm.disks.volumes import Volume, VolumeSpec
@@ -239,7 +239,7 @@ def _create_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
         for disk in created:
             volumes.delete_volume(virt, disk)
         raise
-    hostkeys.add_known_host(node, host, identity.host_public_key, is_new=True)
+    add_known_host(node, host, identity.host_public_key, is_new=True)
 
 
 def _check_disks_are_new(vm: str, disks: Iterable[VolumeSpec], state: HypervisorState) -> None:
@@ -252,7 +252,7 @@ def _check_disks_are_new(vm: str, disks: Iterable[VolumeSpec], state: Hypervisor
 
 def _new_identity(node: Node, host: Host, vm: VmSettings) -> GuestIdentity:
     """Return the name, the addresses and new keys for the seed disk of a VM."""
-    private_key, public_key = hostkeys.generate_host_key()
+    private_key, public_key = generate_host_key()
     nics = nics_of(host, vm, node.host)
     dns = declared_dns(host, vm, node.host)
     name_servers = dns.servers
@@ -348,7 +348,7 @@ def _update_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
     virt = LibvirtClient(node)
     domain = state.domains[host.name]
     if key := host_key_of(domain.config):
-        hostkeys.add_known_host(node, host, key)
+        add_known_host(node, host, key)
     disks = []
     for serial, spec in desired_disks(host, vm, node.host).items():
         volume = state.find_volume(spec)

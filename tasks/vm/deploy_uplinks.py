@@ -35,9 +35,9 @@ from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import NetworkState, read_network
 from nornir_stack.tasks.networking.static_routes import static_routes
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
-from nornir_stack.tasks.system.firewall_backends.rules import IPV4
-from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, has_tables, reload_drop_in
-from nornir_stack.tasks.system.present_state import observe
+from nornir_stack.tasks.system.firewalls.deny_tables import PRIVATE_RANGES, has_tables, reload_drop_in
+from nornir_stack.tasks.system.firewalls.rules import IPV4
+from nornir_stack.tasks.system.probes.present_state import observe
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.tasks.vm.libvirt_xml.network import bridge_of, has_own_bridge
 from nornir_stack.tasks.vm.networks import check_management_path, list_bridge_ports

@@ -139,7 +139,7 @@ dangerous:
       - tests/unit/galera/test_enable_tls_guards.py
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_percona.py
-  tasks/galera/tls_check.py:
+  tasks/galera/check_tls.py:
     danger: Refuses a start after which a member could not connect.
     tests:
       - tests/unit/galera/test_enable_tls_guards.py
@@ -205,4 +205,4 @@ harmless:
   tasks/galera/setup/own_tables.py: Only creates the library's own tables.
   tasks/galera/setup/view_check.py: Only writes its own script and its own drop-in.
   tasks/galera/backups/origin.py: Only creates its own table.
-  tasks/galera/heartbeat.py: Only creates its own tables and its own user.
+  tasks/galera/client_view/heartbeat.py: Only creates its own tables and its own user.

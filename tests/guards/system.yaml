@@ -1,5 +1,5 @@
 dangerous:
-  tasks/system/authorized_keys.py:
+  tasks/system/people/authorized_keys.py:
     danger: Removes SSH keys.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_people.py]
   tasks/system/people/users.py:
@@ -11,7 +11,7 @@ dangerous:
   tasks/system/people/sudoers.py:
     danger: Replaces and removes rules of sudo.
     tests: [tests/unit/system/test_people.py]
-  tasks/system/units.py:
+  tasks/system/systemd/unit_files.py:
     danger: Replaces and removes units, and stops and restarts them.
     tests: [tests/unit/system/test_units.py]
   tasks/system/jobs/timers.py:
@@ -26,7 +26,7 @@ dangerous:
   tasks/system/reboot.py:
     danger: Reboots a host.
     tests: [tests/unit/system/test_units.py]
-  tasks/system/data_disk.py:
+  tasks/system/disks/data_disk.py:
     danger: Wipes, partitions and formats a disk.
     tests: [tests/unit/system/test_data_disk_guards.py, tests/unit/system/test_data_disk.py]
   tasks/system/disks/plan.py:
@@ -41,65 +41,65 @@ dangerous:
   tasks/system/disks/keep_mounts.py:
     danger: Restores /etc/fstab, unmounts a disk, and switches swap off.
     tests: [tests/unit/system/test_keep_mounts.py, tests/unit/system/test_data_disk_guards.py, tests/unit/system/test_swap_guards.py]
-  tasks/system/firewall.py:
+  tasks/system/firewalls/open_ports.py:
     danger: Deletes rules, overwrites the files of the firewall, and reloads firewalld.
     tests: [tests/unit/system/test_firewall_guards.py]
-  tasks/system/restart_if_stale.py:
+  tasks/system/systemd/restart_if_stale.py:
     danger: Restarts a service.
     tests: [tests/unit/openstack/config/test_apply_guards.py, tests/unit/system/test_restart_if_stale.py]
   tasks/system/hostnames.py:
     danger: Replaces the name of a host, and lines of /etc/hosts.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_hostnames.py]
-  tasks/system/known_hosts.py:
+  tasks/system/keys/known_hosts.py:
     danger: Decides which host keys this machine trusts.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_known_hosts.py]
-  tasks/system/packages.py:
+  tasks/system/software/packages.py:
     danger: Removes packages, and releases held ones.
     tests: [tests/unit/system/test_packages_guards.py, tests/unit/system/test_packages.py, tests/unit/system/test_units.py]
-  tasks/system/package_managers/transaction.py:
+  tasks/system/software/transaction.py:
     danger: Decides whether a transaction removes or upgrades too much.
     tests: [tests/unit/system/test_packages_guards.py]
-  tasks/system/pinned_versions.py:
+  tasks/system/software/pinned_versions.py:
     danger: Upgrades and downgrades packages.
     tests: [tests/unit/system/test_pinned_versions.py]
-  tasks/system/repositories.py:
+  tasks/system/software/repositories.py:
     danger: Overwrites and deletes repositories, keys and pins.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_repositories.py]
   tasks/system/selinux.py:
     danger: Can make SELinux block running services, and relabels whole directories.
     tests: [tests/unit/system/test_selinux.py]
-  tasks/system/services.py:
+  tasks/system/systemd/services.py:
     danger: Stops and restarts services.
     tests:
       - tests/unit/system/test_services_guards.py
       - tests/unit/system/test_services.py
       - tests/unit/system/test_uptime.py
       - tests/unit/execution/test_peers.py
-  tasks/system/swap.py:
+  tasks/system/disks/swap.py:
     danger: Overwrites a file, and switches swap off.
     tests: [tests/unit/system/test_swap_guards.py, tests/unit/system/test_swap.py]
   tasks/system/sysctl.py:
     danger: Changes kernel settings, including those of the network.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_sysctl.py]
-  tasks/system/transfer.py:
+  tasks/system/files/between_hosts.py:
     danger: Unpacks a stream over a directory, and reports whether it is complete.
     tests: [tests/unit/system/test_transfer.py]
-  tasks/system/transient_unit.py:
+  tasks/system/systemd/transient_unit.py:
     danger: Kills the earlier run of a unit, and deletes its directory.
     tests: [tests/unit/system/test_transfer.py]
-  tasks/system/authority.py:
+  tasks/system/keys/certificate_authority.py:
     danger: Replaces the certificates with which members and clients connect.
     tests:
       - tests/unit/system/test_authority.py
       - tests/unit/galera/test_certificates.py
       - tests/unit/openstack/proxies/test_https.py
-  tasks/system/text_files.py:
+  tasks/system/files/line_and_block.py:
     danger: Replaces and removes lines of any file.
     tests: [tests/unit/file_tasks/test_text_files.py]
 harmless:
-  tasks/system/derived_ssh_keys.py: Only writes a key that is derived from a secret.
-  tasks/system/package_file.py: Only passes a transaction to the code of `system.packages`, which has the guards.
-  tasks/system/textfile.py: Only writes its own file of metrics.
-  tasks/system/automatic_updates.py: Only writes its own files, and adds names to the excludes of dnf.
-  tasks/system/templates.py: Only passes a text to `node.write_file`, which has the guards.
-  tasks/system/mounts.py: Only writes its own drop-in, and reloads systemd. A running service continues.
+  tasks/system/keys/derived_ssh_keys.py: Only writes a key that is derived from a secret.
+  tasks/system/software/package_file.py: Only passes a transaction to the code of `system.packages`, which has the guards.
+  tasks/system/metrics/textfile.py: Only writes its own file of metrics.
+  tasks/system/software/automatic_updates.py: Only writes its own files, and adds names to the excludes of dnf.
+  tasks/system/files/templates.py: Only passes a text to `node.write_file`, which has the guards.
+  tasks/system/systemd/require_mount.py: Only writes its own drop-in, and reloads systemd. A running service continues.

@@ -22,7 +22,8 @@ from nornir.core.inventory import ConnectionOptions
 from nornir_stack import MySqlClient, Node, Secret, bind, hosts, survey
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.lab.images import cached_build
-from nornir_stack.tasks.galera import heartbeat, schema_check
+from nornir_stack.tasks.galera.check_schema import _EVENTS, _TABLES, _VARIABLES, _setting_problems
+from nornir_stack.tasks.galera.client_view import heartbeat
 from nornir_stack.tasks.galera.health_endpoint import _render_file
 from nornir_stack.tasks.galera.member import inspection, observe, probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
@@ -253,11 +254,11 @@ def test_the_statements_that_read_a_member(server: Server) -> None:
     assert variables["version"].startswith("8.4.")
     assert variables.keys() == {"version", "datadir", "innodb_flush_log_at_trx_commit", "max_connections"}
     assert server.read(read_server_use).log_bin == f"{server.folder}/data/mysql-bin"
-    tables = server.read(lambda node: MySqlClient(node).read(schema_check._TABLES))
+    tables = server.read(lambda node: MySqlClient(node).read(_TABLES))
     assert [row["name"] for row in tables if not row["keyed"]] == ["notes"]
-    assert server.read(lambda node: MySqlClient(node).read(schema_check._EVENTS)) == []
-    settings = server.read(lambda node: MySqlClient(node).pairs(schema_check._VARIABLES))
-    assert schema_check._setting_problems(settings) == []
+    assert server.read(lambda node: MySqlClient(node).read(_EVENTS)) == []
+    settings = server.read(lambda node: MySqlClient(node).pairs(_VARIABLES))
+    assert _setting_problems(settings) == []
 
 
 def test_the_heartbeat_commits_as_a_client(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:

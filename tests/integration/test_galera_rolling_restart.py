@@ -14,12 +14,12 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.results.status import Status
 from nornir_stack.tasks import networking
 from nornir_stack.tasks.galera.add_member import add_member, replace_member
+from nornir_stack.tasks.galera.check_schema import check_schema
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.remove_member import remove_member
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.galera.rotate_password import rotate_password, set_password
-from nornir_stack.tasks.galera.schema_check import check_schema
 from nornir_stack.tasks.galera.status import METRICS_FILE, status
 from nornir_stack.tasks.loadbalancer.deploy import deploy
 from tests.integration.cluster_lab import CONFIG, DATADIR, DB, PASSWORD, inside, measured, primaries

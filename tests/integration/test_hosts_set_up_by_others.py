@@ -28,7 +28,7 @@ from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_load_balance
 from nornir_stack.tasks.maintenance.limit_logs import limit_logs
 from nornir_stack.tasks.networking.deploy import deploy as deploy_network
 from nornir_stack.tasks.openstack.config.apply import apply
-from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.firewalls.open_ports import firewall
 from tests.integration.cluster_lab import DB, GALERA
 from tests.integration.conftest import nornir
 

@@ -11,8 +11,8 @@ from nornir_stack.changes.run_state import RunState
 from nornir_stack.commands import CommandError
 from nornir_stack.errors import RefusedError, RolledBackError
 from nornir_stack.node import Node
-from nornir_stack.tasks.system.data_disk import data_disk
-from nornir_stack.tasks.system.mounts import require_mount
+from nornir_stack.tasks.system.disks.data_disk import data_disk
+from nornir_stack.tasks.system.systemd.require_mount import require_mount
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ import pytest
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.errors import RefusedError
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
-from nornir_stack.tasks.system.firewall import NO_FIREWALL, firewall, port_status
+from nornir_stack.tasks.system.firewalls.open_ports import NO_FIREWALL, firewall, port_status
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:

@@ -20,14 +20,14 @@ from nornir_stack.tasks.galera.setup.package_upgrade import CHECK_UPDATE, parse_
 from nornir_stack.tasks.maintenance.check_health import check_health, host_health
 from nornir_stack.tasks.maintenance.health.checks.packages import PACKAGES
 from nornir_stack.tasks.maintenance.patch import patch
-from nornir_stack.tasks.system.automatic_updates import DNF_AUTOMATIC_FILE, exclude_from_updates
 from nornir_stack.tasks.system.facts import facts
-from nornir_stack.tasks.system.package_file import package_file
-from nornir_stack.tasks.system.package_managers import dnf
-from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.repositories import package_mirror, package_proxy, remove_repository, repository
-from nornir_stack.tasks.system.services import service, service_status
+from nornir_stack.tasks.system.software import dnf
+from nornir_stack.tasks.system.software.automatic_updates import DNF_AUTOMATIC_FILE, exclude_from_updates
+from nornir_stack.tasks.system.software.package_file import package_file
+from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.software.repositories import package_mirror, package_proxy, remove_repository, repository
+from nornir_stack.tasks.system.software.transaction import PackageTransaction
+from nornir_stack.tasks.system.systemd.services import service, service_status
 from tests.integration import rpm_repo, test_system_tasks
 from tests.integration.conftest import nornir
 from tests.integration.test_system_tasks import error, nornir_beside, on_node, run, status

@@ -8,8 +8,8 @@ import pytest
 
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.errors import RefusedError
-from nornir_stack.tasks.system.data_disk import data_disk
-from nornir_stack.tasks.system.swap import swap_file
+from nornir_stack.tasks.system.disks.data_disk import data_disk
+from nornir_stack.tasks.system.disks.swap import swap_file
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:

@@ -18,17 +18,17 @@ from nornir_stack.results.status import Status
 from nornir_stack.results.task_result import Result
 from nornir_stack.secret import Secret
 from nornir_stack.selection.selectors import all_hosts
-from nornir_stack.tasks.system.authorized_keys import authorized_keys
-from nornir_stack.tasks.system.automatic_updates import UNATTENDED_UPGRADES_FILE, exclude_from_updates
 from nornir_stack.tasks.system.clock import clock
 from nornir_stack.tasks.system.facts import facts
+from nornir_stack.tasks.system.files.templates import template
 from nornir_stack.tasks.system.hostnames import hostname, hosts_file
-from nornir_stack.tasks.system.packages import download_packages, packages
-from nornir_stack.tasks.system.repositories import package_proxy, pin_packages, remove_repository, repository
+from nornir_stack.tasks.system.people.authorized_keys import authorized_keys
 from nornir_stack.tasks.system.selinux import file_context, selinux_mode
-from nornir_stack.tasks.system.services import reload_service, restart_service, service, service_status
+from nornir_stack.tasks.system.software.automatic_updates import UNATTENDED_UPGRADES_FILE, exclude_from_updates
+from nornir_stack.tasks.system.software.packages import download_packages, packages
+from nornir_stack.tasks.system.software.repositories import package_proxy, pin_packages, remove_repository, repository
 from nornir_stack.tasks.system.sysctl import sysctl
-from nornir_stack.tasks.system.templates import template
+from nornir_stack.tasks.system.systemd.services import reload_service, restart_service, service, service_status
 from tests.integration.conftest import nornir
 
 if TYPE_CHECKING:

@@ -21,11 +21,11 @@ from nornir_stack.tasks.networking.deploy import deploy
 from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.system.clock import clock
-from nornir_stack.tasks.system.data_disk import data_disk
+from nornir_stack.tasks.system.disks.data_disk import data_disk
+from nornir_stack.tasks.system.disks.swap import swap_file
 from nornir_stack.tasks.system.facts import facts
-from nornir_stack.tasks.system.mounts import require_mount
-from nornir_stack.tasks.system.services import restart_service, service
-from nornir_stack.tasks.system.swap import swap_file
+from nornir_stack.tasks.system.systemd.require_mount import require_mount
+from nornir_stack.tasks.system.systemd.services import restart_service, service
 from tests.integration import usermode
 from tests.integration.conftest import nornir
 from tests.integration.hypervisors import problem

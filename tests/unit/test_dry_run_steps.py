@@ -4,7 +4,7 @@ import pytest
 
 from nornir_stack import Node, bind
 from nornir_stack.tasks import system
-from nornir_stack.tasks.system import services
+from nornir_stack.tasks.system.systemd import services
 from tests.unit.fleets import fleet
 from tests.unit.system.test_people import ACCOUNTS
 from tests.unit.system.test_restart_if_stale import RUNNING, START

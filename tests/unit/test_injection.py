@@ -23,7 +23,7 @@ from nornir_stack.tasks.openstack.packstack.parameters import format_value
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.storage.settings import Storage
 from nornir_stack.tasks.system.disks.fstab import Entry, parse_fstab
-from nornir_stack.tasks.system.firewall_backends.rules import rule_set
+from nornir_stack.tasks.system.firewalls.rules import rule_set
 from nornir_stack.tasks.system.hostnames import check_entries
 from nornir_stack.tasks.system.settings import System
 from nornir_stack.tasks.system.sysctl import sysctl_path

@@ -47,7 +47,7 @@ from nornir_stack.execution.runner import StackRunner
 from nornir_stack.notifications.problems import report_lines
 from nornir_stack.reports.headline import headline
 from nornir_stack.tasks import galera
-from nornir_stack.tasks.system.services import restart_service, service
+from nornir_stack.tasks.system.systemd.services import restart_service, service
 from tests.unit.scripted import Reply, reasons
 from tests.unit.system.models import RUNNING, Systemd
 

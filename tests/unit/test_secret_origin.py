@@ -15,7 +15,7 @@ from nornir_stack.remote_files.states import FileState
 from nornir_stack.secret import require_no_placeholder
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.system.templates import render
+from nornir_stack.tasks.system.files.templates import render
 
 KEY = Secret(literal="Salt&Pepper <7> Walnut")
 

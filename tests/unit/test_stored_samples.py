@@ -31,7 +31,7 @@ from nornir_stack.tasks.openstack.security.secret_record import require_same_sec
 from nornir_stack.tasks.site.backups.catalog import parse_backups, parse_manifest
 from nornir_stack.tasks.site.backups.host_state import parse_restore_marker
 from nornir_stack.tasks.storage.backups.last_backup import parse_record as parse_last_backup
-from nornir_stack.tasks.system.master_secret import derive_lasting
+from nornir_stack.tasks.system.keys.master_secret import derive_lasting
 from nornir_stack.tasks.vm.libvirt_xml.domain import host_key_of
 from tests import ROOT
 from tests.unit.fleets import fleet

@@ -18,7 +18,7 @@ def read(path: str) -> str:
     return (ROOT / "tasks" / path).read_text()
 
 
-FIREWALL = read("system/firewall_backends/probe.sh")
+FIREWALL = read("system/firewalls/probe.sh")
 
 
 @pytest.fixture
@@ -41,7 +41,7 @@ def run(shell, script):
         ("virsh", _OWNERS.replace("systemctl", "false")),
         ("pvs", read("storage/lvm_probe.sh")),
         ("lvs", read("storage/lvm_probe.sh")),
-        ("dpkg-query", read("system/package_managers/query_dpkg.sh")),
+        ("dpkg-query", read("system/software/query_dpkg.sh")),
         ("ovs-vsctl", read("networking/state/observe.sh")),
         ("systemctl", _PROBE),
         ("nft", FIREWALL),

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv4Network
 from typing import TYPE_CHECKING
 
 from nornir_stack.errors import UsageError
-from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES
+from nornir_stack.tasks.system.firewalls.deny_tables import PRIVATE_RANGES
 from nornir_stack.values import parse_network
 
 if TYPE_CHECKING:

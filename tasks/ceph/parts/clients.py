@@ -8,9 +8,9 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid, format_keyring
 from nornir_stack.tasks.ceph.settings import ceph_hosts
-from nornir_stack.tasks.system.own_files import write_own_file
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.present_state import read_text
+from nornir_stack.tasks.system.files.own_files import write_own_file
+from nornir_stack.tasks.system.probes.present_state import read_text
+from nornir_stack.tasks.system.software.packages import packages
 
 CONFIG = "/etc/ceph/ceph.conf"
 CEPH_COMMAND = ("ceph", "--connect-timeout=20")  # without it, the command waits five minutes for a monitor

@@ -20,12 +20,12 @@ from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.backups.streams import STREAM_FORMAT, Stream
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_last_member
-from nornir_stack.tasks.system.firewall import firewall
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.transfer import new_tls_identity
+from nornir_stack.tasks.system.files.between_hosts import new_tls_identity
+from nornir_stack.tasks.system.firewalls.open_ports import firewall
+from nornir_stack.tasks.system.software.packages import packages
 from nornir_stack.text import url_host
 
-PORT = 4570
+BINLOG_PORT = 4570
 UNIT, RECEIVER = "galera-binlogs", "galera-binlogs-receiver"
 POSITION = f"/var/lib/nornir-stack/{UNIT}"
 STORAGE_HOST = READ_PASSWORD + read_script("storage_host.sh")
@@ -215,7 +215,7 @@ def receive_binlogs(task: Task, *, folder: str, label: str, identity: Secret) ->
     firewall(
         task,
         purpose="binlogs",
-        ports=[f"{PORT}/tcp"],
+        ports=[f"{BINLOG_PORT}/tcp"],
         sources=[transfer_address(inventory, name) for name in DB.resolve(inventory)],
     )
     target = f"{cluster_folder(node, folder)}/{label}/{STREAM}"
@@ -310,4 +310,4 @@ def _unit_file(unit: str) -> str:
 
 
 def _endpoint(address: str) -> str:
-    return f"{url_host(address)}:{PORT}"
+    return f"{url_host(address)}:{BINLOG_PORT}"

@@ -25,8 +25,8 @@ from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.storage.backups.bucket import BackupBucket
 from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
+from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.systemd.transient_unit import DAY_SECONDS
 from nornir_stack.text import parse_lists
 
 _LIST_SECONDS = 120.0

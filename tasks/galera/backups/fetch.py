@@ -13,8 +13,14 @@ from nornir_stack.tasks.galera.backups.encryption import DECRYPT, with_password
 from nornir_stack.tasks.galera.backups.recovery import Recovery
 from nornir_stack.tasks.galera.backups.run import install_tools, transfer_address
 from nornir_stack.tasks.galera.member.observe import find_datadir, read_member
-from nornir_stack.tasks.system.transfer import RECEIVE_UNIT, new_tls_identity, socat_send, start_receiver, wait_received
-from nornir_stack.tasks.system.transient_unit import DAY_SECONDS, TLS_FILE, run_transient_unit, show_unit_transfer
+from nornir_stack.tasks.system.files.between_hosts import (
+    RECEIVE_UNIT,
+    new_tls_identity,
+    socat_send,
+    start_receiver,
+    wait_received,
+)
+from nornir_stack.tasks.system.systemd.transient_unit import DAY_SECONDS, TLS_FILE, run_transient_unit, show_unit_transfer
 
 UNIT = "nornir-stack-restore"
 SEND_FILES = read_script("send_files.sh")

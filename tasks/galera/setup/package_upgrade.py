@@ -10,8 +10,8 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.service import start_service, stop_service, upgrade_system_tables
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction, Simulation
-from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
+from nornir_stack.tasks.system.software.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
+from nornir_stack.tasks.system.software.transaction import PackageTransaction, Simulation
 
 CHECK_UPDATE = read_script("check_update.sh")
 _LIST_SECONDS = 90.0

@@ -8,10 +8,10 @@ from nornir_stack import Node, Result
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
-from nornir_stack.tasks.system.packages import LOCK_SECONDS, MANAGERS, packages
-from nornir_stack.tasks.system.repositories import repository
-from nornir_stack.tasks.system.services import service_status
+from nornir_stack.tasks.system.software.packages import LOCK_SECONDS, MANAGERS, packages
+from nornir_stack.tasks.system.software.repositories import repository
+from nornir_stack.tasks.system.software.transaction import PackageTransaction
+from nornir_stack.tasks.system.systemd.services import service_status
 
 
 def repository_label(galera: Galera) -> str:

@@ -5,13 +5,13 @@ from dataclasses import replace
 from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, Result, read_script, sh
+from nornir_stack.tasks.galera.check_schema import read_schema
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.planning.compatibility import UpgradePreflight, parse_version
-from nornir_stack.tasks.galera.schema_check import read_schema
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade
 from nornir_stack.tasks.galera.setup.repository import has_repository
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.packages import MANAGERS
+from nornir_stack.tasks.system.software.packages import MANAGERS
 from nornir_stack.text import parse_lists, parse_pairs
 
 _PROBE = read_script("upgrade_preflight.sh")

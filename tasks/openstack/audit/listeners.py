@@ -8,7 +8,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, login_parameters, sh
-from nornir_stack.tasks.galera.backups import binlog_stream
+from nornir_stack.tasks.galera.backups.binlog_stream import BINLOG_PORT
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, parse_address
 from nornir_stack.tasks.system.upkeep import Finding
 
@@ -67,7 +67,7 @@ def parse_listeners(text: str) -> HostListeners:
 def find_undeclared(inventory: Inventory, name: str, found: HostListeners, known_ports: Collection[int]) -> list[Finding]:
     """Report each socket that no role of the host declares. The library's firewall does not close such a port."""
     ports = host_ports(inventory, inventory.hosts[name])
-    expected = {*known_ports, login_parameters(inventory.hosts[name], "ssh")["port"] or _SSH_PORT, binlog_stream.PORT}
+    expected = {*known_ports, login_parameters(inventory.hosts[name], "ssh")["port"] or _SSH_PORT, BINLOG_PORT}
     problems = []
     for listener in found.listeners:
         addresses = found.addresses_of(listener)

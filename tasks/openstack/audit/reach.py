@@ -15,8 +15,8 @@ from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
 from nornir_stack.tasks.openstack.audit.listeners import HostListeners
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
-from nornir_stack.tasks.system.firewall_backends.rules import Network
-from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES
+from nornir_stack.tasks.system.firewalls.deny_tables import PRIVATE_RANGES
+from nornir_stack.tasks.system.firewalls.rules import Network
 from nornir_stack.tasks.system.upkeep import Finding
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings
 

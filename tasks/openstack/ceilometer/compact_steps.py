@@ -30,7 +30,7 @@ from nornir_stack.tasks.openstack.ceilometer.settings import MongoSettings
 from nornir_stack.tasks.openstack.services.ceilometer import CEILOMETER_CONF
 from nornir_stack.tasks.openstack.services.registry import units_reading
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.systemd.services import service
 from nornir_stack.text import format_diff
 
 _TIMEOUT = 12 * 3600.0

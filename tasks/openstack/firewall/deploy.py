@@ -42,10 +42,10 @@ from nornir_stack.tasks.openstack.firewall.rules import TABLE, render_rules
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWORK, get_topology, is_own_cloud
-from nornir_stack.tasks.system.firewall import firewall
-from nornir_stack.tasks.system.nft_tables import has_tables, reload_drop_in
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.present_state import find_text, has_file, observe
+from nornir_stack.tasks.system.firewalls.deny_tables import has_tables, reload_drop_in
+from nornir_stack.tasks.system.firewalls.open_ports import firewall
+from nornir_stack.tasks.system.probes.present_state import find_text, has_file, observe
+from nornir_stack.tasks.system.software.packages import packages
 
 RULES = "/etc/nornir-stack/ports.nft"
 _UNKNOWN_RULES = "Its rules may admit the new addresses. Run openstack.deploy_firewall when it answers."

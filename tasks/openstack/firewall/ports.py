@@ -33,8 +33,8 @@ from nornir_stack.tasks.openstack.topology import (
     Topology,
     get_topology,
 )
-from nornir_stack.tasks.system.firewall_backends.rules import Network
-from nornir_stack.tasks.system.transfer import PORT as TRANSFER_PORT
+from nornir_stack.tasks.system.files.between_hosts import PORT as TRANSFER_PORT
+from nornir_stack.tasks.system.firewalls.rules import Network
 
 Address = IPv4Address | IPv6Address
 DATABASE_HOSTS = CLOUD_DB | CLOUD_BALANCERS

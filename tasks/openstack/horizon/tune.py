@@ -24,9 +24,9 @@ from nornir_stack.tasks.openstack.horizon.settings import HorizonSettings
 from nornir_stack.tasks.openstack.horizon.worker_sizes import WorkerSizes, compute_sizes, event_config, with_sizes
 from nornir_stack.tasks.system.distributions import Family
 from nornir_stack.tasks.system.facts import facts, get_family
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.restart_if_stale import is_stale
-from nornir_stack.tasks.system.services import restart_unit, service
+from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale
+from nornir_stack.tasks.system.systemd.services import restart_unit, service
 from nornir_stack.text import format_diff
 
 CONTROLLERS = role("controller")

@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, SUITE
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, Topology, get_topology
-from nornir_stack.tasks.system.master_secret import RECORD, require_strong
+from nornir_stack.tasks.system.keys.master_secret import RECORD, require_strong
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings, machine_of
 from nornir_stack.tasks.vm.uplinks.common_networks import tied_network_blockers
 from nornir_stack.text import join_words

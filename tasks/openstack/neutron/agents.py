@@ -33,10 +33,10 @@ from nornir_stack.tasks.openstack.topology import (
     controller_settings,
     get_topology,
 )
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.present_state import observe
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.services import one_uptime_check
+from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.systemd.services import one_uptime_check
 
 # The module may be loaded, built into the kernel, or loadable.
 _HAS_KERNEL_MODULE = "[ -d /sys/module/openvswitch ] || modprobe --quiet --dry-run openvswitch 2>/dev/null"

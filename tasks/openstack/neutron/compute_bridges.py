@@ -12,9 +12,9 @@ from nornir_stack.tasks.openstack.existing.network_driver import require_node_dr
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, check_mappings
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.present_state import observe
-from nornir_stack.tasks.system.services import service
-from nornir_stack.tasks.system.units import write_unit_file
+from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.systemd.unit_files import write_unit_file
 from nornir_stack.text import parse_pairs
 
 _READ_DEVICE = read_script("read_provider_device.sh")

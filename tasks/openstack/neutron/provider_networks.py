@@ -20,10 +20,10 @@ from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, L3_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import SINGLE_NETWORK_OPTIONS
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.present_state import read_text
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.services import service, service_status
-from nornir_stack.tasks.system.units import write_unit_file
+from nornir_stack.tasks.system.probes.present_state import read_text
+from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.systemd.services import service, service_status
+from nornir_stack.tasks.system.systemd.unit_files import write_unit_file
 from nornir_stack.text import did_you_mean
 
 L3_INI = AGENT_FILES[L3_AGENT]

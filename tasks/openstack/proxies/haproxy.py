@@ -26,12 +26,12 @@ from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT, RABBITMQ_TLS_PORT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import Topology, address_of, get_topology
-from nornir_stack.tasks.system.own_files import write_own_file
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.files.own_files import write_own_file
+from nornir_stack.tasks.system.files.templates import render
+from nornir_stack.tasks.system.software.packages import packages
 from nornir_stack.tasks.system.sysctl import sysctl
-from nornir_stack.tasks.system.templates import render
-from nornir_stack.tasks.system.units import write_drop_in, write_unit_file
+from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.systemd.unit_files import write_drop_in, write_unit_file
 
 PROXY_UNIT = "haproxy-openstack.service"
 # Debian's start scripts of all services read this file after they have set DAEMON_ARGS.

@@ -11,12 +11,12 @@ from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKU
 from nornir_stack.tasks.openstack.services.glance import LOCATION_POLICY, LOCATION_RULES
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
-from nornir_stack.tasks.system import text_files
-from nornir_stack.tasks.system.master_secret import derive_lasting
-from nornir_stack.tasks.system.own_files import write_own_file
-from nornir_stack.tasks.system.present_state import has_file
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.units import write_drop_in
+from nornir_stack.tasks.system.files.line_and_block import line
+from nornir_stack.tasks.system.files.own_files import write_own_file
+from nornir_stack.tasks.system.keys.master_secret import derive_lasting
+from nornir_stack.tasks.system.probes.present_state import has_file
+from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.systemd.unit_files import write_drop_in
 
 _MEMCACHED_CONF = "/etc/memcached.conf"
 _TOKEN_KEYS, _CREDENTIAL_KEYS = "/etc/keystone/fernet-keys", "/etc/keystone/credential-keys"
@@ -35,7 +35,7 @@ for step in client.resources_update_operations:
 
 
 def _prepare_keystone(node: Node, topology: Topology) -> None:
-    node.run_task(text_files.line, path=_MEMCACHED_CONF, text=f"-l {topology.address}")
+    node.run_task(line, path=_MEMCACHED_CONF, text=f"-l {topology.address}")
     node.run_task(restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
     if not has_file(node, f"{_TOKEN_KEYS}/0"):
         node.make_directory(_TOKEN_KEYS, mode="0700", owner="keystone:keystone")

@@ -37,7 +37,7 @@ from nornir_stack.tasks.openstack.topology import (
 )
 from nornir_stack.tasks.openstack.upkeep.cloud_parts import Part, part_problems
 from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
-from nornir_stack.tasks.system.services import list_running
+from nornir_stack.tasks.system.systemd.services import list_running
 from nornir_stack.tasks.vm.settings import machine_of
 from nornir_stack.text import join_words
 

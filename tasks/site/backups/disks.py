@@ -8,7 +8,7 @@ from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.openstack.backups.resources import POOLS
 from nornir_stack.tasks.site.backups.catalog import DISK, Identity
 from nornir_stack.tasks.site.backups.store import run_restic
-from nornir_stack.tasks.system.present_state import observe
+from nornir_stack.tasks.system.probes.present_state import observe
 
 SNAPSHOT = "nornir-stack-backup"
 _LIST = read_script("list_disks.sh")

@@ -16,8 +16,8 @@ from nornir_stack.tasks.openstack.backups.restore import require_saved_driver
 from nornir_stack.tasks.openstack.backups.saved_files import service_files
 from nornir_stack.tasks.site.backups.catalog import DATABASES, FILES, SYSTEM, Identity
 from nornir_stack.tasks.site.backups.store import read_stored_file, run_restic
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.present_state import has_file
+from nornir_stack.tasks.system.probes.present_state import has_file
+from nornir_stack.tasks.system.software.packages import packages
 
 WORK = "/var/lib/nornir-stack/site-backup"
 DATABASE_FOLDER = f"{WORK}/databases"

@@ -11,8 +11,8 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
 from nornir_stack.tasks.openstack.security.secret_record import RESTORE_MARKER
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, parse_record
-from nornir_stack.tasks.system.master_secret import RECORD
-from nornir_stack.tasks.system.own_files import write_own_file
+from nornir_stack.tasks.system.files.own_files import write_own_file
+from nornir_stack.tasks.system.keys.master_secret import RECORD
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.text import parse_lists
 

@@ -31,8 +31,8 @@ from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, cloud_secret
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, StoreContents, parse_backups, parse_manifest
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.backups.bucket import BackupBucket
-from nornir_stack.tasks.system.master_secret import derive_lasting
-from nornir_stack.tasks.system.transient_unit import DAY_SECONDS
+from nornir_stack.tasks.system.keys.master_secret import derive_lasting
+from nornir_stack.tasks.system.systemd.transient_unit import DAY_SECONDS
 from nornir_stack.tasks.vm.settings import VMS
 
 SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB

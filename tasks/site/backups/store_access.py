@@ -15,10 +15,10 @@ from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import READ_CONTENTS, SSH_CONFIG, SSH_FOLDER, get_store, read_from
-from nornir_stack.tasks.system.derived_ssh_keys import derive_public_key, write_private_key
-from nornir_stack.tasks.system.own_files import write_own_file
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.present_state import succeeds
+from nornir_stack.tasks.system.files.own_files import write_own_file
+from nornir_stack.tasks.system.keys.derived_ssh_keys import derive_public_key, write_private_key
+from nornir_stack.tasks.system.probes.present_state import succeeds
+from nornir_stack.tasks.system.software.packages import packages
 
 USER = "cloud-backup"
 _HOME = "/var/lib/cloud-backup"

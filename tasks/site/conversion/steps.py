@@ -11,7 +11,7 @@ from nornir_stack.tasks.openstack.proxies.https import SITE, read_site_names
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, Topology, get_topology
 from nornir_stack.tasks.site.conversion.old_cloud import MARIADB_CONF, SAVE
 from nornir_stack.tasks.site.conversion.proposal import DATADIR
-from nornir_stack.tasks.system.authority import new_authority
+from nornir_stack.tasks.system.keys.certificate_authority import new_authority
 
 _STOP = 'systemctl list-units --all --state=loaded --plain --no-legend "$@" | cut -d " " -f 1 | xargs -r systemctl stop'
 _ACT_ON_SAVED = read_script("act_on_saved_units.sh")

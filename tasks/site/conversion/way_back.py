@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.conversion.old_cloud import SAVE, OldCloud
 from nornir_stack.tasks.site.conversion.proposal import DATADIR
 from nornir_stack.tasks.site.conversion.steps import CLOSE_OVN, act_on_saved_units, has_ovn, list_servers, stop_servers
-from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.firewalls.open_ports import firewall
 
 ARCHIVE = "/var/backups/nornir-stack-conversion"
 _RESTORED = f"{SAVE}/restored"

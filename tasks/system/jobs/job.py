@@ -6,7 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import UsageError
 from nornir_stack.tasks.system.people.accounts import check_name
-from nornir_stack.tasks.system.units import require_no_secret
+from nornir_stack.tasks.system.systemd.unit_files import require_no_secret
 
 HEADER = "# A job of nornir-stack. The next run replaces your changes."
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]*")  # Debian's cron skips files with other characters

@@ -8,7 +8,6 @@ from dataclasses import replace
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Secret, UsageError, checked_by_login, continues_dry_run
-from nornir_stack.tasks.system.authorized_keys import authorized_keys, split_keys
 from nornir_stack.tasks.system.people.accounts import (
     Accounts,
     Group,
@@ -20,6 +19,7 @@ from nornir_stack.tasks.system.people.accounts import (
     read_accounts,
     refuse_missing,
 )
+from nornir_stack.tasks.system.people.authorized_keys import authorized_keys, split_keys
 from nornir_stack.tasks.system.people.former_users import choose_number, close_home, retire
 from nornir_stack.tasks.system.people.user_plan import (
     NO_HOME,

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, command, read_script, settings_of, sh
-from nornir_stack.tasks.system import known_hosts as hostkeys
-from nornir_stack.tasks.system.present_state import observe
+from nornir_stack.tasks.system.keys.known_hosts import add_known_host
+from nornir_stack.tasks.system.probes.present_state import observe
 from nornir_stack.tasks.vm.disks.volumes import refresh_pools, stream_copy
 from nornir_stack.tasks.vm.libvirt_xml.domain import host_key_of, migration_id_of, read_domain_xml, relocated_xml
 from nornir_stack.tasks.vm.lifecycle import read_domains, set_autostart, with_domain
@@ -102,7 +102,7 @@ def finish_import(node: Node, virt: LibvirtClient, vm: str, host_key: str) -> No
     inventory = node.task.nornir.inventory
     set_autostart(virt, vm, autostart=vms_of(node.name, inventory)[vm].autostart)
     if host_key:
-        hostkeys.add_known_host(node, inventory.hosts[vm], host_key)
+        add_known_host(node, inventory.hosts[vm], host_key)
 
 
 def start_on_target(task: Task, *, vm: str, source: str) -> Result[None]:

@@ -10,7 +10,13 @@ from dataclasses import dataclass, field
 
 from nornir_stack.tasks.networking.state.observe import NetworkState, RouteState
 from nornir_stack.tasks.networking.uplink_settings import UplinkMode
-from nornir_stack.tasks.system.nft_tables import PRIVATE_RANGES, format_chain, format_names, format_set, format_tables
+from nornir_stack.tasks.system.firewalls.deny_tables import (
+    PRIVATE_RANGES,
+    format_chain,
+    format_names,
+    format_set,
+    format_tables,
+)
 from nornir_stack.tasks.vm.uplinks.proxy_arp import MARK
 
 # Hosts have a table of this name. A new name would leave the old rules loaded.

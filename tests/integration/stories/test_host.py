@@ -8,8 +8,8 @@ import pytest
 
 from nornir_stack import bind
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks.system.firewall import firewall
-from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.firewalls.open_ports import firewall
+from nornir_stack.tasks.system.software.packages import packages
 from nornir_stack.testing import assert_idempotent
 from tests.integration.cloud_lab import address, enter
 from tests.integration.conftest import nornir

@@ -49,8 +49,8 @@ from nornir_stack.selection.peers import separate_peers
 from nornir_stack.selection.selectors import all_hosts, hosts, role
 from nornir_stack.settings import Size
 from nornir_stack.tasks.maintenance.power import shutdown
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.systemd.services import service
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:

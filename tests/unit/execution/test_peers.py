@@ -13,7 +13,7 @@ from nornir_stack import Chain, Check, Node, Stage, all_hosts, bind
 from nornir_stack.changes.turns import Turns
 from nornir_stack.errors import CancelledError
 from nornir_stack.execution.guards import guard_checks
-from nornir_stack.tasks.system.services import restart_service, service
+from nornir_stack.tasks.system.systemd.services import restart_service, service
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply
 from tests.unit.system.models import RUNNING, Systemd

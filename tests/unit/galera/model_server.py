@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING
 
 from nornir_stack import DatabaseError, TimedOutError
 from nornir_stack.secret import reveal
+from nornir_stack.tasks.galera.client_view.heartbeat import USER
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
-from nornir_stack.tasks.galera.heartbeat import USER
 from nornir_stack.tasks.galera.member.exclusions import RECORD
 from tests.unit.galera.shorthand import uuid
 from tests.unit.scripted import Reply

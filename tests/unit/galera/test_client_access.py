@@ -13,7 +13,7 @@ import pytest
 from nornir_stack.tasks.galera.health_endpoint import HealthAnswer
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients, client_blockers, describe_remedy
 from nornir_stack.tasks.galera.planning.health import client_problems, deployment_problems, describe_state, health_problems
-from nornir_stack.tasks.system.templates import render
+from nornir_stack.tasks.system.files.templates import render
 from tests import ROOT
 from tests.unit.connections.test_mysql import Server
 from tests.unit.galera.shorthand import cluster

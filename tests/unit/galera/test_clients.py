@@ -11,8 +11,8 @@ import pytest
 
 from nornir_stack import Node, Survey
 from nornir_stack.execution.locks import inventory_lock
-from nornir_stack.tasks.galera.clients import ClientView, client_path_problems, describe_effect, login_warnings
-from nornir_stack.tasks.galera.heartbeat import Attempt
+from nornir_stack.tasks.galera.client_view.heartbeat import Attempt
+from nornir_stack.tasks.galera.client_view.verdict import ClientView, client_path_problems, describe_effect, login_warnings
 from nornir_stack.tasks.galera.status import explain_problems, status
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus

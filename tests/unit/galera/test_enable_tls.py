@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.reports.survey import Survey
+from nornir_stack.tasks.galera.check_tls import TlsState
 from nornir_stack.tasks.galera.enable_tls import (
     ConversionState,
     accepting_members,
@@ -15,7 +16,6 @@ from nornir_stack.tasks.galera.enable_tls import (
     is_enforced,
     plain_members,
 )
-from nornir_stack.tasks.galera.tls_check import TlsState
 from tests.unit.galera.test_rolling_restart import DB, seen
 
 if TYPE_CHECKING:

@@ -8,11 +8,11 @@ import pytest
 
 from nornir_stack import DatabaseError
 from nornir_stack.tasks.galera.add_member import add_member
+from nornir_stack.tasks.galera.check_tls import check_tls
 from nornir_stack.tasks.galera.enable_tls import enable_tls
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, AUTHORITY
-from nornir_stack.tasks.galera.tls_check import check_tls
 from tests.unit.galera.model_cluster import restarted
 
 if TYPE_CHECKING:

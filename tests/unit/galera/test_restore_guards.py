@@ -14,8 +14,8 @@ from nornir_stack.tasks.galera.backups import return_to_service
 from nornir_stack.tasks.galera.backups.encryption import password_id
 from nornir_stack.tasks.galera.backups.markers import UNFINISHED_RESTORE, RestoreMarker
 from nornir_stack.tasks.galera.backups.restore_run import mark_complete, swap_datadir
+from nornir_stack.tasks.galera.client_view.heartbeat import Attempt
 from nornir_stack.tasks.galera.deploy import deploy
-from nornir_stack.tasks.galera.heartbeat import Attempt
 from nornir_stack.tasks.galera.list_backups import list_backups
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.restore import restore

@@ -21,9 +21,10 @@ from nornir_stack.reports.summary import summary_lines
 from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.backup import backup
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
-from nornir_stack.tasks.galera.clients import ClientView
+from nornir_stack.tasks.galera.check_schema import Schema, schema_problems
+from nornir_stack.tasks.galera.client_view.heartbeat import Attempt
+from nornir_stack.tasks.galera.client_view.verdict import ClientView
 from nornir_stack.tasks.galera.deploy import deploy
-from nornir_stack.tasks.galera.heartbeat import Attempt
 from nornir_stack.tasks.galera.member import observe
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.metrics import (
@@ -41,7 +42,6 @@ from nornir_stack.tasks.galera.planning.health import deployment_problems
 from nornir_stack.tasks.galera.planning.member import Exclusion, Member
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
-from nornir_stack.tasks.galera.schema_check import Schema, schema_problems
 from nornir_stack.tasks.galera.status import METRICS_FILE, describe_health, explain_problems, format_prometheus, status
 from nornir_stack.text import parse_pairs
 from tests.unit.fleets import fleet

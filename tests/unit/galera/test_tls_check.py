@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.reports.survey import Survey
-from nornir_stack.tasks.galera.tls_check import (
+from nornir_stack.tasks.galera.check_tls import (
     READ_CERTIFICATE,
     Certificate,
     TlsState,

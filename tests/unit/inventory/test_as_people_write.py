@@ -26,8 +26,8 @@ from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.declared.nova_settings import Flavor
+from nornir_stack.tasks.system.disks.swap import swap_file
 from nornir_stack.tasks.system.settings import System
-from nornir_stack.tasks.system.swap import swap_file
 from nornir_stack.validation import validate
 
 ELM = "elm: {hostname: 192.0.2.5}\n"

@@ -14,7 +14,7 @@ from nornir_stack import Node
 from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.maintenance.archives.run import _PACK, STATE, STORE
 from nornir_stack.tasks.maintenance.backup import backup
-from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.firewalls.open_ports import firewall
 from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import Systemd, operands, run_script, stand_in

@@ -11,7 +11,7 @@ from nornir_stack.errors import RefusedError
 from nornir_stack.tasks.monitoring.prometheus import CONFIG, find_config
 from nornir_stack.tasks.monitoring.server.prometheus_config import JOB, add_entries, list_targets, render_targets
 from nornir_stack.tasks.monitoring.targets import describe_targets
-from nornir_stack.tasks.system.metrics_clients import metrics_clients
+from nornir_stack.tasks.system.metrics.clients import metrics_clients
 
 # Debian's file has comments only below `rule_files`, and lists with different indentations.
 DEBIAN = """\

@@ -18,8 +18,8 @@ from nornir_stack.tasks.openstack import renew_certificates
 from nornir_stack.tasks.openstack.proxies import https
 from nornir_stack.tasks.openstack.security import certificates
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.system import authority
-from nornir_stack.tasks.system.master_secret import RECORD
+from nornir_stack.tasks.system.keys import certificate_authority as authority
+from nornir_stack.tasks.system.keys.master_secret import RECORD
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.cloud_hosts import Units, unit_changes

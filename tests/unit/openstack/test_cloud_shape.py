@@ -34,7 +34,7 @@ from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_co
 from nornir_stack.tasks.openstack.services import glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.system.master_secret import next_secret
+from nornir_stack.tasks.system.keys.master_secret import next_secret
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.installed_host import InstalledHost
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in

@@ -15,7 +15,7 @@ from nornir_stack.tasks.openstack.keystone.fernet_keys import FernetKeys
 from nornir_stack.tasks.openstack.mariadb import keepalive
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
-from nornir_stack.tasks.system.http_probe import HttpAnswer
+from nornir_stack.tasks.system.probes.http import HttpAnswer
 from tests.unit.maintenance.models import note_step, note_task
 from tests.unit.openstack.keystone.test_fernet_keys import OLD
 from tests.unit.openstack.test_http_probe import KEYSTONE

@@ -23,7 +23,7 @@ from nornir_stack.tasks.openstack.firewall.deploy import (
 )
 from nornir_stack.tasks.openstack.firewall.ports import has_private_floating_ips, host_ports
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
-from nornir_stack.tasks.system.nft_tables import reload_drop_in
+from nornir_stack.tasks.system.firewalls.deny_tables import reload_drop_in
 from tests import ROOT
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.openstack.cloud_hosts import ADDRESSES, cloud_fleet

@@ -6,7 +6,7 @@ import pytest
 
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, identify_service, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.swift.proxy import enabled_unit
-from nornir_stack.tasks.system.restart_if_stale import started_before_change
+from nornir_stack.tasks.system.systemd.restart_if_stale import started_before_change
 
 # Shortened answers of Zed's services to `GET /`.
 KEYSTONE = {"id": "v3.14", "status": "stable", "media-types": [{"type": "application/vnd.openstack.identity-v3+json"}]}

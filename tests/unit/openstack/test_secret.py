@@ -24,7 +24,7 @@ from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_co
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site import change_secret
-from nornir_stack.tasks.system.master_secret import RECORD, derive, derive_lasting, next_secret
+from nornir_stack.tasks.system.keys.master_secret import RECORD, derive, derive_lasting, next_secret
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.test_systems import DEBIAN_12

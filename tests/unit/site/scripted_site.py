@@ -11,7 +11,7 @@ from nornir_stack import Node
 from nornir_stack.tasks.openstack.backups import resources
 from nornir_stack.tasks.openstack.backups.resources import CloudContents, Resource
 from nornir_stack.tasks.site.backups.catalog import Identity, Manifest
-from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.software.packages import packages
 from tests import ROOT
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import stand_in

@@ -28,7 +28,7 @@ from nornir_stack.tasks.site.backups.store import SSH_CONFIG, get_store
 from nornir_stack.tasks.site.backups.store_access import with_login
 from nornir_stack.tasks.site.list_backups import FAILED_CHECK
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP
-from nornir_stack.tasks.system.master_secret import RECORD, next_secret
+from nornir_stack.tasks.system.keys.master_secret import RECORD, next_secret
 from tests import ROOT
 from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.openstack.test_deploy import Rings

@@ -17,7 +17,7 @@ from nornir_stack.tasks.site import convert_cloud
 from nornir_stack.tasks.site.conversion import checks, steps, way_back
 from nornir_stack.tasks.site.conversion.old_backup import convert_restored_cloud
 from nornir_stack.tasks.site.conversion.old_cloud import MARIADB_CONF, SAVE
-from nornir_stack.tasks.system.master_secret import RECORD
+from nornir_stack.tasks.system.keys.master_secret import RECORD
 from tests.unit.maintenance.models import stand_in
 from tests.unit.script_shell import Shell
 from tests.unit.scripted import Reply, reasons

@@ -21,7 +21,7 @@ from nornir_stack.tasks.openstack.upkeep import instances
 from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
 from nornir_stack.tasks.site.deploy_cloud import check_site
 from nornir_stack.tasks.site.replace_machine import replace_machine
-from nornir_stack.tasks.system.packages import packages
+from nornir_stack.tasks.system.software.packages import packages
 from nornir_stack.tasks.vm.settings import machine_of
 from tests.unit.maintenance.models import note_step, note_task, stand_in
 from tests.unit.scripted import reasons

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.system.automatic_updates import dnf_excludes, needrestart_rules, unattended_upgrades_blacklist
+from nornir_stack.tasks.system.software.automatic_updates import dnf_excludes, needrestart_rules, unattended_upgrades_blacklist
 from tests.unit.readers import read
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import all_hosts
-from nornir_stack.tasks.system.data_disk import data_disk
 from nornir_stack.tasks.system.disks import fstab, state
+from nornir_stack.tasks.system.disks.data_disk import data_disk
 from nornir_stack.tasks.system.disks.plan import DesiredDisk, DiskStep, fstab_entry, plan_disk
 from nornir_stack.tasks.system.disks.state import Disk, MountState, Partition, Signature, parse_disk, partition_path
 from tests import CASES_DIR

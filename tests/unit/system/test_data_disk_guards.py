@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import bind
-from nornir_stack.tasks.system.data_disk import data_disk
+from nornir_stack.tasks.system.disks.data_disk import data_disk
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, reasons
 from tests.unit.system.disks import EXT4, UNUSABLE, WITH_DATA, disk, token_in

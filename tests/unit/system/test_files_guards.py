@@ -10,10 +10,16 @@ import pytest
 from nornir_stack import Node, bind
 from nornir_stack.inventory import learned_keys_file
 from nornir_stack.node.login_checks import _TIMER
-from nornir_stack.tasks.system.authorized_keys import authorized_keys
 from nornir_stack.tasks.system.hostnames import hostname, hosts_file
-from nornir_stack.tasks.system.known_hosts import add_known_host, generate_host_key
-from nornir_stack.tasks.system.repositories import package_mirror, package_proxy, pin_packages, remove_repository, repository
+from nornir_stack.tasks.system.keys.known_hosts import add_known_host, generate_host_key
+from nornir_stack.tasks.system.people.authorized_keys import authorized_keys
+from nornir_stack.tasks.system.software.repositories import (
+    package_mirror,
+    package_proxy,
+    pin_packages,
+    remove_repository,
+    repository,
+)
 from nornir_stack.tasks.system.sysctl import sysctl
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, reasons

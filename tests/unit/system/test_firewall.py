@@ -6,10 +6,10 @@ import pytest
 
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.reports.survey import Survey
-from nornir_stack.tasks.system.firewall import PortStatus, check_other_chains, closed_port_problems, get_port_status
-from nornir_stack.tasks.system.firewall_backends import firewalld, ufw
-from nornir_stack.tasks.system.firewall_backends.rules import rule_set
-from nornir_stack.tasks.system.firewall_backends.state import parse_firewall
+from nornir_stack.tasks.system.firewalls import firewalld, ufw
+from nornir_stack.tasks.system.firewalls.open_ports import PortStatus, check_other_chains, closed_port_problems, get_port_status
+from nornir_stack.tasks.system.firewalls.rules import rule_set
+from nornir_stack.tasks.system.firewalls.state import parse_firewall
 
 NO_RULES = "\n@@units\nId=nftables.service\nActiveState=inactive\nUnitFileState=disabled\n\n@@policy\n"
 DB = rule_set("db", ["3306/tcp"], ["10.0.0.1"])

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import bind
-from nornir_stack.tasks.system.firewall import firewall
+from nornir_stack.tasks.system.firewalls.open_ports import firewall
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply
 from tests.unit.system.models import list_changes, run_with_stubs

@@ -4,14 +4,14 @@ from typing import Any
 
 import pytest
 
-from nornir_stack.tasks.system.firewall_backends.iptables import (
+from nornir_stack.tasks.system.firewalls.iptables import (
     desired_rules,
     parse_chain,
     render_edit,
     render_rule,
     with_rules,
 )
-from nornir_stack.tasks.system.firewall_backends.rules import is_accepted, list_openings, rule_set
+from nornir_stack.tasks.system.firewalls.rules import is_accepted, list_openings, rule_set
 from tests.unit.system.cases import cases
 
 GALERA = rule_set("galera", ["galera"], ["10.0.32.23", "10.1.0.0/16"])

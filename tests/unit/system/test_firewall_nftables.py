@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.tasks.system.firewall_backends import nftables
-from nornir_stack.tasks.system.firewall_backends.nftables import (
+from nornir_stack.tasks.system.firewalls import nftables
+from nornir_stack.tasks.system.firewalls.nftables import (
     desired_rules,
     parse_chains,
     render_edit,
     render_file,
     with_include,
 )
-from nornir_stack.tasks.system.firewall_backends.rules import InputChain, RuleSet, is_accepted, list_openings, rule_set
+from nornir_stack.tasks.system.firewalls.rules import InputChain, RuleSet, is_accepted, list_openings, rule_set
 from tests.unit.system.cases import cases
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from nornir_stack.tasks.system.firewall_backends.nftables import parse_chains
+from nornir_stack.tasks.system.firewalls.nftables import parse_chains
 
 
 @pytest.mark.parametrize(("table", "chains"), [("nornir_stack_external", 0), ("filter", 1)])

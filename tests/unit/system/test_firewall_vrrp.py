@@ -3,9 +3,9 @@
 import pytest
 
 from nornir_stack.errors import UsageError
-from nornir_stack.tasks.system.firewall_backends import firewalld, iptables
-from nornir_stack.tasks.system.firewall_backends.nftables import render_file
-from nornir_stack.tasks.system.firewall_backends.rules import is_accepted, list_openings, rule_set
+from nornir_stack.tasks.system.firewalls import firewalld, iptables
+from nornir_stack.tasks.system.firewalls.nftables import render_file
+from nornir_stack.tasks.system.firewalls.rules import is_accepted, list_openings, rule_set
 from tests.unit.system.test_firewall_nftables import namespace
 
 VRRP = rule_set("vrrp", ["vrrp"], ["10.0.0.21", "10.0.0.22"])

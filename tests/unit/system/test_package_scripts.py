@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.system.package_managers import apt, dnf
-from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction, unknown_packages_error
+from nornir_stack.tasks.system.software import apt, dnf
+from nornir_stack.tasks.system.software.transaction import PackageTransaction, unknown_packages_error
 from tests.unit.readers import read
 
 if TYPE_CHECKING:

@@ -9,8 +9,9 @@ import pytest
 from ruamel.yaml import YAML
 
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.tasks.system.package_managers import apt, dnf
-from nornir_stack.tasks.system.package_managers.transaction import (
+from nornir_stack.tasks.system.software import apt, dnf
+from nornir_stack.tasks.system.software.packages import MANAGERS, check_request, installed_versions, packages_to_hold
+from nornir_stack.tasks.system.software.transaction import (
     InstalledPackage,
     PackageState,
     PackageTransaction,
@@ -20,7 +21,6 @@ from nornir_stack.tasks.system.package_managers.transaction import (
     plan_transaction,
     unknown_packages_error,
 )
-from nornir_stack.tasks.system.packages import MANAGERS, check_request, installed_versions, packages_to_hold
 from tests import CASES_DIR
 from tests.unit.readers import read
 

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Node, bind
-from nornir_stack.tasks.system.package_managers import apt
-from nornir_stack.tasks.system.package_managers.transaction import PackageTransaction
-from nornir_stack.tasks.system.packages import download_packages, packages
+from nornir_stack.tasks.system.software import apt
+from nornir_stack.tasks.system.software.packages import download_packages, packages
+from nornir_stack.tasks.system.software.transaction import PackageTransaction
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
 from tests.unit.system.models import ROCKY_9, Apt, run_with_stubs

@@ -3,7 +3,7 @@
 import pytest
 
 from nornir_stack import bind
-from nornir_stack.tasks.system.repositories import pin_packages
+from nornir_stack.tasks.system.software.repositories import pin_packages
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
 

@@ -11,9 +11,10 @@ from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.chain_parts import BoundTask, Stage, bind
 from nornir_stack.selection.selectors import hosts
-from nornir_stack.tasks.system import repositories
 from nornir_stack.tasks.system.distributions import DEBIAN
-from nornir_stack.tasks.system.repositories import (
+from nornir_stack.tasks.system.settings import Url
+from nornir_stack.tasks.system.software import repositories
+from nornir_stack.tasks.system.software.repositories import (
     pin_packages,
     render_proxy_file,
     render_repo_file,
@@ -22,7 +23,6 @@ from nornir_stack.tasks.system.repositories import (
     with_mirror,
     with_mirror_in_repo,
 )
-from nornir_stack.tasks.system.settings import Url
 from tests.unit.fleets import fleet
 from tests.unit.readers import accepted, read
 

@@ -6,8 +6,8 @@ import pytest
 
 from nornir_stack import Node, bind
 from nornir_stack.tasks import system
-from nornir_stack.tasks.system import services
-from nornir_stack.tasks.system.restart_if_stale import _TIMES, started_before_change
+from nornir_stack.tasks.system.systemd import services
+from nornir_stack.tasks.system.systemd.restart_if_stale import _TIMES, started_before_change
 from tests.unit.fleets import fleet
 from tests.unit.script_shell import Shell
 from tests.unit.scripted import Reply

@@ -12,8 +12,8 @@ from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import all_hosts, hosts
-from nornir_stack.tasks.system import services
-from nornir_stack.tasks.system.services import UnitState, parse_unit_state, restart_service, service, systemctl_verbs
+from nornir_stack.tasks.system.systemd import services
+from nornir_stack.tasks.system.systemd.services import UnitState, parse_unit_state, restart_service, service, systemctl_verbs
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -113,7 +113,7 @@ def test_hosts_that_replace_each_other_restart_one_after_the_other() -> None:
 
 def test_a_host_without_systemd(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
     """The error has the reason from systemctl. Containers often have the program, but another init."""
-    monkeypatch.setattr("nornir_stack.tasks.system.services._STATE", "echo 'Failed to connect to bus' >&2")
+    monkeypatch.setattr("nornir_stack.tasks.system.systemd.services._STATE", "echo 'Failed to connect to bus' >&2")
     report = Chain("trial", Stage("restart", [bind(restart_service, unit="x")], all_hosts)).run(nr, dry_run=True)
     assert "(Failed to connect to bus). Check that the host runs" in report.stage("restart").host("one").error
 

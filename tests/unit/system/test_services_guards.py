@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import bind
-from nornir_stack.tasks.system.services import reload_service, restart_service, service
+from nornir_stack.tasks.system.systemd.services import reload_service, restart_service, service
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply
 from tests.unit.system.models import MISSING, RUNNING, Systemd

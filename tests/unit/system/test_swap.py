@@ -8,7 +8,7 @@ import pytest
 
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.settings import Size
-from nornir_stack.tasks.system.swap import _CREATE, _PROBE, SwapState, parse_swap, plan_swap, swap_file
+from nornir_stack.tasks.system.disks.swap import _CREATE, _PROBE, SwapState, parse_swap, plan_swap, swap_file
 from tests.unit.fleets import fleet
 from tests.unit.system.cases import cases
 

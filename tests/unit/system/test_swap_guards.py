@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import bind
-from nornir_stack.tasks.system.swap import swap_file
+from nornir_stack.tasks.system.disks.swap import swap_file
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
 from tests.unit.system.models import list_changes, run_with_stubs

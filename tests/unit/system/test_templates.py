@@ -2,7 +2,7 @@ import pytest
 
 from nornir_stack.errors import UsageError
 from nornir_stack.secret import Secret
-from nornir_stack.tasks.system.templates import render
+from nornir_stack.tasks.system.files.templates import render
 
 
 @pytest.mark.parametrize(

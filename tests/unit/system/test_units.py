@@ -7,8 +7,8 @@ import pytest
 from nornir_stack import ConnectError, Node, Secret, UsageError, bind
 from nornir_stack.tasks import system
 from nornir_stack.tasks.system.jobs.cron import format_crontab
-from nornir_stack.tasks.system.package_managers import dnf
-from nornir_stack.tasks.system.units import write_unit_file
+from nornir_stack.tasks.system.software import dnf
+from nornir_stack.tasks.system.systemd.unit_files import write_unit_file
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, reasons
 

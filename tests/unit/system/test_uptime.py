@@ -6,8 +6,8 @@ import pytest
 
 from nornir_stack import Node, bind
 from nornir_stack.changes.gate import ChangeGate
-from nornir_stack.tasks.system import services
-from nornir_stack.tasks.system.services import one_uptime_check, reload_service, restart_service, service
+from nornir_stack.tasks.system.systemd import services
+from nornir_stack.tasks.system.systemd.services import one_uptime_check, reload_service, restart_service, service
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
 

@@ -21,10 +21,10 @@ from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
 from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.services.topology_values import CephStorage
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
-from nornir_stack.tasks.system.packages import packages
-from nornir_stack.tasks.system.present_state import read_text, succeeds
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.services import service
+from nornir_stack.tasks.system.probes.present_state import read_text, succeeds
+from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.systemd.services import service
 from nornir_stack.tasks.vm.guest.specs import reserved_memory
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.tasks.vm.settings import HypervisorSettings

@@ -9,7 +9,7 @@ import pytest
 from nornir_stack import Node, bind, hosts
 from nornir_stack.tasks.openstack.ceilometer.retention import retention
 from nornir_stack.tasks.openstack.config.apply import READ_TIMES, apply, edit_config
-from nornir_stack.tasks.system.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import Systemd, plain_changes
 from tests.unit.scripted import Reply

@@ -12,7 +12,7 @@ from nornir_stack import Secret, bind, hosts
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.nodes.migration_access import FOLDER, migration_access
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, NOVA_CONF, RESUME
-from nornir_stack.tasks.system.services import restart_service
+from nornir_stack.tasks.system.systemd.services import restart_service
 from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, VIRTUAL_IP_STATE, cloud_fleet, run_script, unit_changes
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.openstack.nova.compute_hosts import Cell, script_compute_node

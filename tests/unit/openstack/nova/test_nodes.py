@@ -29,7 +29,7 @@ from nornir_stack.tasks.openstack.nova.nodes.node_status import (
     describe_node,
     free_resources,
 )
-from nornir_stack.tasks.system.services import UnitState
+from nornir_stack.tasks.system.systemd.services import UnitState
 
 SMALL = {"VCPU": 1, "MEMORY_MB": 512}
 LARGE = {"VCPU": 4, "MEMORY_MB": 6000}

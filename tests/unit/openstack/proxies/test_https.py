@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.proxies.https import (
     renamed_endpoints,
     render_site,
 )
-from nornir_stack.tasks.system import authority
+from nornir_stack.tasks.system.keys import certificate_authority as authority
 from tests.unit.openstack.test_topology import inventory
 
 if TYPE_CHECKING:
