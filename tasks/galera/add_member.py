@@ -24,7 +24,7 @@ from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_addre
 from nornir_stack.tasks.galera.setup.install import enable_service, install_packages, open_galera_ports, write_config
 from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, health_stage
 from nornir_stack.tasks.galera.steps.stages import PlanContext, describe_archive, start_members
-from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.door import hosts_file
 
 
 @chain("galera.add_member", hosts=DB | ARBITRATOR)

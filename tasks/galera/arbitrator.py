@@ -22,12 +22,7 @@ from nornir_stack.tasks.galera.setup.certificates import (
     with_library_tls,
     write_member_certificate,
 )
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale
-from nornir_stack.tasks.system.systemd.services import check_restart, service
+from nornir_stack.tasks.system.door import check_restart, firewall, get_family, is_stale, observe, packages, service
 
 ARBITRATOR = role("arbitrator")
 _PORT = "4567/tcp"

@@ -19,14 +19,9 @@ from nornir_stack.tasks.galera.setup.install import declared_config, open_galera
 from nornir_stack.tasks.galera.steps.checks import check_replication, has_joined
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import return_to_service, safe_to_stop, still_drained
-from nornir_stack.tasks.loadbalancer.haproxy import haproxy
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import set_server
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.networking.links import links
-from nornir_stack.tasks.networking.settings import NetworkSettings
-from nornir_stack.tasks.system.facts import facts
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, haproxy, set_server
+from nornir_stack.tasks.networking.door import NetworkSettings, links
+from nornir_stack.tasks.system.door import facts, firewall, hosts_file
 from nornir_stack.text import join_words
 
 

@@ -38,7 +38,7 @@ from nornir_stack.tasks.galera.steps.checks import (
 )
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, observe_maintenance
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
-from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.door import hosts_file
 from nornir_stack.text import join_words
 
 

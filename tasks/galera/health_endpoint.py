@@ -13,16 +13,18 @@ from nornir_stack import MySqlClient, Node, RefusedError, Result, parses_argumen
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.loadbalancer.haproxy_config import endpoint
-from nornir_stack.tasks.loadbalancer.settings import check_ports, load_balancers
-from nornir_stack.tasks.system.files.templates import render
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.probes.http import probe_http
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.sysctl import sysctl
-from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale
-from nornir_stack.tasks.system.systemd.services import service, service_status
-from nornir_stack.tasks.system.systemd.unit_files import UNIT_FOLDER
+from nornir_stack.tasks.loadbalancer.door import check_ports, endpoint, load_balancers
+from nornir_stack.tasks.system.door import (
+    UNIT_FOLDER,
+    firewall,
+    is_stale,
+    observe,
+    probe_http,
+    render,
+    service,
+    service_status,
+    sysctl,
+)
 
 SCRIPT = "/usr/local/sbin/galera-health"
 SOCKET = "galera-health.socket"

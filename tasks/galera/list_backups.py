@@ -27,7 +27,7 @@ from nornir_stack.tasks.galera.backups.windows import describe_windows, find_win
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.storage.backups.expiry import parse_age
+from nornir_stack.tasks.storage.door import parse_age
 from nornir_stack.text import format_duration, format_size, format_utc, join_words
 
 _STREAM_SECONDS = 3600  # a state transfer or a long transaction may delay the binary logs

@@ -26,8 +26,7 @@ from nornir_stack import (
     settings_of,
 )
 from nornir_stack.tasks.galera.settings import Galera, User
-from nornir_stack.tasks.loadbalancer.haproxy_config import find_listener, list_backends
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, LoadBalancer, find_listener, list_backends
 
 CLIENT_SECONDS = 10
 _NAMES = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_node_name', 'wsrep_node_address', 'hostname')"

@@ -19,8 +19,7 @@ from nornir_stack.tasks.galera.planning.restart_order import start_command, stop
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import safe_to_stop, still_drained
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import set_server
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, set_server
 from nornir_stack.text import join_words
 
 

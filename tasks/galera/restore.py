@@ -40,7 +40,7 @@ from nornir_stack.tasks.galera.setup.install import (
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
 from nornir_stack.tasks.galera.steps.checks import check_replication, describe_cluster, members_except
 from nornir_stack.tasks.galera.steps.stages import PlanContext, build_stages, start_members
-from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.door import hosts_file
 
 _CLOUD_ADVICE = "The backup has the passwords of its time. Run site.deploy_cloud if the secret of the cloud has changed since."
 

@@ -15,8 +15,7 @@ from nornir_stack.tasks.galera.backups.restore_observe import read_restore_input
 from nornir_stack.tasks.galera.backups.restore_plan import least_space
 from nornir_stack.tasks.galera.backups.target import Target, future_problems, parse_target
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.system.probes.present_state import read_text
-from nornir_stack.tasks.system.systemd.transient_unit import run_transient_unit
+from nornir_stack.tasks.system.door import read_text, run_transient_unit
 
 _COPY = PRIVATE_SERVER + read_script("backups/copy_tables.sh")
 _NAME = re.compile(r"[A-Za-z0-9_$-]{1,64}")

@@ -15,7 +15,7 @@ from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade, refres
 from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import member_chain
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 
 _PREFLIGHT_SECONDS = 180.0  # package managers may answer slowly
 

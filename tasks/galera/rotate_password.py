@@ -13,7 +13,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, member
 from nornir_stack.tasks.galera.setup.accounts import require_hashes_accepted
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.galera.steps.checks import first_synced
-from nornir_stack.tasks.system.probes.present_state import read_rows
+from nornir_stack.tasks.system.door import read_rows
 
 _NATIVE = "mysql_native_password"
 _NEW = "only the new password"

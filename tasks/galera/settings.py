@@ -33,9 +33,8 @@ from nornir_stack.tasks.galera.setup.harmful_options import SHARED_OPTIONS
 from nornir_stack.tasks.galera.setup.privileges import exact_grant, raw_targets
 from nornir_stack.tasks.galera.setup.provider_options import provider_problems
 from nornir_stack.tasks.galera.setup.refused_options import normalize_name, option_problems, option_warnings
-from nornir_stack.tasks.storage.backups.bucket import BackupBucket
-from nornir_stack.tasks.system.settings import Suite, Url
-from nornir_stack.tasks.system.supported_systems import mariadb_notes
+from nornir_stack.tasks.storage.door import BackupBucket
+from nornir_stack.tasks.system.door import Suite, Url, mariadb_notes
 
 Identifier = Annotated[str, matching(r"[A-Za-z0-9_$]{1,64}", "a plain name: up to 64 letters, digits, _ and $")]
 Setting = Annotated[str, matching(r"[A-Za-z0-9_-]+", "the name of a server setting")]

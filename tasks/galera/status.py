@@ -35,10 +35,8 @@ from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, list_expelled_members, stalled_members
 from nornir_stack.tasks.galera.setup.accounts import find_blocked_logins
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
-from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.system.metrics.textfile import write_textfile
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status, virtual_ip_status
+from nornir_stack.tasks.system.door import write_textfile
 from nornir_stack.text import join_words
 
 METRICS_FILE = "galera.prom"

@@ -43,7 +43,7 @@ from nornir_stack.tasks.galera.steps.checks import check_replication
 from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
 from nornir_stack.tasks.galera.steps.rolling import member_chain
 from nornir_stack.tasks.galera.steps.upgrade_preflight import observe_preflight
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 
 _PREFLIGHT_SECONDS = 300.0  # package managers may answer slowly
 # innodb_fast_shutdown: 0 merges the change buffer and purges everything, 1 writes all pages. Never 2: a new release cannot read the

@@ -18,7 +18,7 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
 )
 from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer, load_balancers
-from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.door import hosts_file
 from nornir_stack.text import join_words
 
 FAILOVER_SECONDS = 20.0  # until keepalived takes a free address after its start: four seconds, with reserve

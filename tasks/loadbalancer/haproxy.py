@@ -19,12 +19,16 @@ from nornir_stack.tasks.loadbalancer.haproxy_runtime import ending_writer_sessio
 from nornir_stack.tasks.loadbalancer.server_states import forced_states, parse_states, read_saved_states, save_forced_states
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.loadbalancer.virtual_ip import allow_nonlocal_bind, public_address, virtual_address
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.system.probes.present_state import has_file, observe
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.services import service, service_status
+from nornir_stack.tasks.system.door import (
+    get_family,
+    has_file,
+    hosts_file,
+    observe,
+    packages,
+    service,
+    service_status,
+    write_own_file,
+)
 from nornir_stack.text import parse_pairs
 
 TMPFILES = "/etc/tmpfiles.d/nornir-stack-haproxy.conf"

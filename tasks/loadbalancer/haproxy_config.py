@@ -13,8 +13,7 @@ from nornir.core.inventory import Host, Inventory
 from nornir_stack import UsageError, settings_of
 from nornir_stack.inventory import service_address
 from nornir_stack.tasks.loadbalancer.settings import Listener, LoadBalancer, backends_of, load_balancers
-from nornir_stack.tasks.system.files.templates import render
-from nornir_stack.tasks.system.metrics.clients import metrics_clients
+from nornir_stack.tasks.system.door import metrics_clients, render
 from nornir_stack.text import did_you_mean, url_host
 from nornir_stack.values import as_address
 

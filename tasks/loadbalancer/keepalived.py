@@ -27,13 +27,16 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
 )
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer, load_balancers
 from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT, public_route, remove_address
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.probes.present_state import find_text, observe
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.services import service
-from nornir_stack.tasks.system.systemd.unit_files import write_drop_in
+from nornir_stack.tasks.system.door import (
+    find_text,
+    firewall,
+    get_family,
+    observe,
+    packages,
+    service,
+    write_drop_in,
+    write_own_file,
+)
 
 _PROBE = read_script("keepalived.sh")
 _PROBE_SECONDS = 150.0

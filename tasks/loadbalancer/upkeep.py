@@ -17,8 +17,7 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
     virtual_ip_status,
 )
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.system.systemd.services import service
-from nornir_stack.tasks.system.upkeep import RoleState, Upkeep
+from nornir_stack.tasks.system.door import RoleState, Upkeep, service
 
 _CAUSE = "virtual-ip"
 

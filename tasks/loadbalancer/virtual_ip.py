@@ -15,11 +15,16 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
     list_public_routes,
 )
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress, load_balancers
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.probes.present_state import find_text, has_file, observe
-from nornir_stack.tasks.system.sysctl import sysctl
-from nornir_stack.tasks.system.systemd.services import service
-from nornir_stack.tasks.system.systemd.unit_files import drop_in_path, write_unit_file
+from nornir_stack.tasks.system.door import (
+    drop_in_path,
+    find_text,
+    get_family,
+    has_file,
+    observe,
+    service,
+    sysctl,
+    write_unit_file,
+)
 
 UNIT = "nornir-stack-virtual-address.service"
 _UNITS = "/etc/systemd/system"

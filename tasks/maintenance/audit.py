@@ -4,10 +4,9 @@ from nornir_stack import RefusedError, Run, chain, settings_of, shell_hosts
 from nornir_stack.tasks.maintenance.check_health import format_table
 from nornir_stack.tasks.maintenance.health.readable_secrets import readable_secrets
 from nornir_stack.tasks.maintenance.settings import Care
-from nornir_stack.tasks.monitoring.targets import monitoring_ports
-from nornir_stack.tasks.openstack.audit.cloud import audit_cloud
-from nornir_stack.tasks.openstack.declared.cloud_host import INSTANCES
-from nornir_stack.tasks.system.upkeep import unchecked_hosts
+from nornir_stack.tasks.monitoring.door import monitoring_ports
+from nornir_stack.tasks.openstack.door import INSTANCES, audit_cloud
+from nornir_stack.tasks.system.door import unchecked_hosts
 from nornir_stack.text import advised_chain
 
 

@@ -13,8 +13,7 @@ from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import append_sample
 from nornir_stack.tasks.maintenance.roles import upkeep_in, upkeep_of
 from nornir_stack.tasks.maintenance.settings import Care
-from nornir_stack.tasks.system.metrics.textfile import write_textfile
-from nornir_stack.tasks.system.upkeep import Upkeep
+from nornir_stack.tasks.system.door import Upkeep, write_textfile
 from nornir_stack.text import advised_chain, shorten_list
 
 METRICS_FILE = "maintenance.prom"

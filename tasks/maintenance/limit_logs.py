@@ -12,7 +12,7 @@ from nornir_stack.tasks.maintenance.disk_usage import FULL_PERCENT, disk_usage, 
 from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.tasks.maintenance.rotate_logs import LogFile, configure_rotations, parse_size, rotate_logs
 from nornir_stack.tasks.maintenance.settings import Care, Logs, Rotation
-from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale
+from nornir_stack.tasks.system.door import is_stale
 
 JOURNAL = "/etc/systemd/journald.conf.d/90-nornir-stack.conf"
 

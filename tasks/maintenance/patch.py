@@ -28,7 +28,7 @@ from nornir_stack.text import did_you_mean, shorten_list
 lazy from nornir_stack.tasks.maintenance.outage.compute_nodes import reboot_compute_nodes
 lazy from nornir_stack.tasks.maintenance.outage.reboot import reboot_machines
 lazy from nornir_stack.tasks.maintenance.resume import end_outage
-lazy from nornir_stack.tasks.vm.settings import machine_of
+lazy from nornir_stack.tasks.vm.door import machine_of
 
 
 @chain("maintenance.patch", hosts=shell_hosts, needs=[OpenStackClient])

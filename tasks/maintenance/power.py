@@ -7,9 +7,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Selector, Survey, bind, chain, hosts, role, sh, shell_hosts
-from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.recover import recover
-from nornir_stack.tasks.galera.steps.shutdown import SHUTDOWN_HOSTS, SKIPPED, require_database_can_stop, stop_database
+from nornir_stack.tasks.galera.door import DB, SHUTDOWN_HOSTS, SKIPPED, recover, require_database_can_stop, stop_database
 from nornir_stack.tasks.maintenance.service_state import (
     GROUPS,
     STATE_FILE,
@@ -20,12 +18,9 @@ from nornir_stack.tasks.maintenance.service_state import (
     read_service_state,
     service_state,
 )
-from nornir_stack.tasks.openstack.declared.cloud_host import INSTANCES
-from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines
-from nornir_stack.tasks.system.reboot import AFTER_ANSWER
-from nornir_stack.tasks.system.systemd.services import one_uptime_check, service
-from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
+from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, INSTANCES, redundant_machines
+from nornir_stack.tasks.system.door import AFTER_ANSWER, one_uptime_check, service
+from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 from nornir_stack.text import join_words
 
 HYPERVISORS = role("hypervisor")

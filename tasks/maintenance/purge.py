@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from nornir_stack import Run, chain
-from nornir_stack.tasks.openstack.upkeep.purge import PURGE_HOSTS, purge_rows
+from nornir_stack.tasks.openstack.door import PURGE_HOSTS, purge_rows
 
 
 @chain("maintenance.purge", hosts=PURGE_HOSTS)

@@ -4,22 +4,17 @@ from collections.abc import Collection
 from functools import partial
 
 from nornir_stack import Chain, Check, OpenStackClient, Run, Stage, Survey, bind, chain, hosts, shell_hosts
-from nornir_stack.tasks.ceph.parts.health import service_problems as ceph_problems
-from nornir_stack.tasks.ceph.parts.noout import set_noout
-from nornir_stack.tasks.ceph.parts.state import cluster_state
-from nornir_stack.tasks.ceph.settings import CEPH
-from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.recover import recover
+from nornir_stack.tasks.ceph.door import CEPH, cluster_state, set_noout
+from nornir_stack.tasks.ceph.door import service_problems as ceph_problems
+from nornir_stack.tasks.galera.door import DB, recover
 from nornir_stack.tasks.maintenance.outage.note import Outage, delete_note, read_note
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
 from nornir_stack.tasks.maintenance.patching.upgrade_host import wait_for_boot
 from nornir_stack.tasks.maintenance.power import start_services
 from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.tasks.maintenance.service_state import service_state
-from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, INSTANCES
-from nornir_stack.tasks.openstack.upkeep.instances import instances_run, refill_nodes
-from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
-from nornir_stack.tasks.vm.hypervisor.guests import start_vms
+from nornir_stack.tasks.openstack.door import CLOUD, INSTANCES, full_redundancy, instances_run, refill_nodes
+from nornir_stack.tasks.vm.door import start_vms
 
 _MACHINES = shell_hosts - INSTANCES
 _RETURN_SECONDS = 900.0  # for Ceph

@@ -5,11 +5,11 @@ from collections.abc import Callable
 from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import Selector, role
-from nornir_stack.tasks.system.upkeep import Upkeep
-lazy from nornir_stack.tasks.ceph.parts.upkeep import CEPH_UPKEEP
-lazy from nornir_stack.tasks.galera.steps.upkeep import MEMBER_UPKEEP
-lazy from nornir_stack.tasks.loadbalancer.upkeep import BALANCER_UPKEEP
-lazy from nornir_stack.tasks.openstack.upkeep.needs import CLOUD_UPKEEP
+from nornir_stack.tasks.system.door import Upkeep
+lazy from nornir_stack.tasks.ceph.door import CEPH_UPKEEP
+lazy from nornir_stack.tasks.galera.door import MEMBER_UPKEEP
+lazy from nornir_stack.tasks.loadbalancer.door import BALANCER_UPKEEP
+lazy from nornir_stack.tasks.openstack.door import CLOUD_UPKEEP
 
 # A host leaves service in this order, and rejoins in the reverse one.
 _DOMAINS: dict[str, tuple[Selector, Callable[[], Upkeep]]] = {

@@ -8,10 +8,8 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT
-from nornir_stack.tasks.openstack.services.registry import all_units
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.systemd.services import list_running
+from nornir_stack.tasks.openstack.door import PROXY_UNIT, all_units
+from nornir_stack.tasks.system.door import get_family, list_running
 
 type Group = Literal["services", "web", "messages", "balancer"]
 GROUPS: tuple[Group, ...] = ("services", "web", "messages", "balancer")

@@ -6,8 +6,7 @@ from nornir_stack.tasks.maintenance.outage.note import Outage, read_note
 from nornir_stack.tasks.maintenance.outage.steps import leave_note, run_outage, stop_vms
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
 from nornir_stack.tasks.maintenance.power import power_off
-from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines, require_machine
+from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, full_redundancy, redundant_machines, require_machine
 
 
 @chain("maintenance.stop_machine", hosts=CLOUD_HOSTS, needs=[OpenStackClient])

@@ -8,7 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Secret, UsageError, settings_of
 from nornir_stack.tasks.monitoring.exporters import Program, install_program
 from nornir_stack.tasks.monitoring.settings import Monitoring
-from nornir_stack.tasks.system.files.templates import format_yaml, render
+from nornir_stack.tasks.system.door import format_yaml, render
 
 CONFIG = "/etc/prometheus/alertmanager.yml"
 # A single Alertmanager needs no port for others. With this port it refuses to start on a host that only has public addresses.

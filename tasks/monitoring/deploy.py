@@ -1,11 +1,9 @@
 """`monitoring.deploy`: exporters on all hosts, and Prometheus with alert rules."""
 
 from nornir_stack import Check, Run, chain, shell_hosts
-from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.galera.steps.checks import first_synced
-from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
-from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
+from nornir_stack.tasks.galera.door import DB, first_synced, member_status
+from nornir_stack.tasks.loadbalancer.door import deploy as deploy_loadbalancer
+from nornir_stack.tasks.loadbalancer.door import require_vrrp_secrets
 from nornir_stack.tasks.monitoring.alertmanager import alertmanager
 from nornir_stack.tasks.monitoring.exporters import exporter_account, mysqld_exporter, node_exporter, open_exporter_ports
 from nornir_stack.tasks.monitoring.prometheus import prometheus

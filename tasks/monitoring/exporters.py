@@ -8,17 +8,22 @@ from nornir.core.inventory import Host
 from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Result, UsageError, settings_of, sh
-from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.loadbalancer.haproxy_config import METRICS_PORT
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.files.templates import render
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.metrics.clients import metrics_clients
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale
-from nornir_stack.tasks.system.systemd.services import check_restart, service, service_status
-from nornir_stack.tasks.system.systemd.unit_files import drop_in_path, write_drop_in
+from nornir_stack.tasks.galera.door import Galera
+from nornir_stack.tasks.loadbalancer.door import METRICS_PORT
+from nornir_stack.tasks.system.door import (
+    check_restart,
+    drop_in_path,
+    firewall,
+    get_family,
+    is_stale,
+    metrics_clients,
+    packages,
+    render,
+    service,
+    service_status,
+    write_drop_in,
+    write_own_file,
+)
 
 NODE_PORT = 9100
 MYSQLD_PORT = 9104

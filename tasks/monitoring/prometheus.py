@@ -16,10 +16,7 @@ from nornir_stack.tasks.monitoring.server.prometheus_config import (
     render_targets,
 )
 from nornir_stack.tasks.monitoring.targets import PROMETHEUS_PORT
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import observe, read_text
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.services import reload_service, service, service_status
+from nornir_stack.tasks.system.door import observe, packages, read_text, reload_service, service, service_status, write_own_file
 
 UNIT = "prometheus.service"
 CONFIG = "/etc/prometheus/prometheus.yml"

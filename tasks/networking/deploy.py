@@ -2,7 +2,7 @@
 
 from nornir_stack import Chain, Duration, Selector, Stage, bind, parses_arguments
 from nornir_stack.tasks.networking.links import TIMEOUT, links
-from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.door import hosts_file
 
 # Routers with a command line and APIs do not have our files.
 _LINUX_HOSTS = Selector("hosts", lambda host: host.get("connection") not in {"netmiko", "openstack"})

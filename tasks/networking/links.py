@@ -65,8 +65,7 @@ from nornir_stack.tasks.networking.state.inherited import (
 )
 from nornir_stack.tasks.networking.state.observe import NetworkState, dns_of_links, read_network
 from nornir_stack.tasks.networking.uplink_settings import dhcp_addresses, with_uplink_bridges
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.unit_files import drop_in_path
+from nornir_stack.tasks.system.door import drop_in_path, packages
 
 TIMEOUT = 60.0
 NETWORKD_DROPIN = drop_in_path("systemd-networkd.service")

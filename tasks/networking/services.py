@@ -21,8 +21,7 @@ from nornir_stack import (
 )
 from nornir_stack.tasks.networking.planning.management_path import networkmanager_blocker
 from nornir_stack.tasks.networking.state.observe import read_network
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.systemd.services import UnitState, service_status
+from nornir_stack.tasks.system.door import UnitState, get_family, service_status
 
 OnOff = Literal["on", "off"]
 _UNITS = {"network_manager": "NetworkManager.service", "firewalld": "firewalld.service"}

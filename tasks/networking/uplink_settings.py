@@ -13,7 +13,7 @@ from nornir_stack.settings import Address, Device, Ipv4, SettingsProblem, Text, 
 from nornir_stack.tasks.networking.link_settings import AnyInterface, Link, Route
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, is_virtual_ip
-from nornir_stack.tasks.system.firewalls.rules import IPV4, IPV6
+from nornir_stack.tasks.system.door import IPV4, IPV6
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import as_address
 

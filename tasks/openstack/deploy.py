@@ -7,7 +7,7 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Check, Duration, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
-from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.door import member_status
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.ceph.pools import ceph_pools, ceph_users
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
@@ -63,8 +63,7 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
     local_topology,
 )
-from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.system.keys.master_secret import require_strong
+from nornir_stack.tasks.system.door import hosts_file, require_strong
 
 _LOGIN_PAGE = "/horizon/auth/login/"
 _OK = 200

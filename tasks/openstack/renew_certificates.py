@@ -4,8 +4,8 @@ from cryptography import x509
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, chain, hosts, sh
-from nornir_stack.tasks.galera.settings import LIBRARY_TLS
-from nornir_stack.tasks.galera.setup.certificates import certificates as galera_certificates
+from nornir_stack.tasks.galera.door import LIBRARY_TLS
+from nornir_stack.tasks.galera.door import certificates as galera_certificates
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
@@ -20,9 +20,7 @@ from nornir_stack.tasks.openstack.security.secret_record import require_same_sec
 from nornir_stack.tasks.openstack.services.neutron import OVN_FOLDER, OVN_METADATA_AGENT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, Topology, get_topology
-from nornir_stack.tasks.system.keys.certificate_authority import expires_soon
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.services import list_running
+from nornir_stack.tasks.system.door import expires_soon, list_running, restart_if_stale
 
 # The copy of Galera's CA is not ours to renew.
 _FILES = (

@@ -7,7 +7,7 @@ from ipaddress import ip_interface
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Survey, parses_arguments, role, settings_of, sh
-from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
+from nornir_stack.tasks.loadbalancer.door import LoadBalancer
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, ProbeResult, http_get, probe_service
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY

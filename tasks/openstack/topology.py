@@ -6,9 +6,8 @@ from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Secret, UsageError, role, settings_of
-from nornir_stack.tasks.ceph.parts.identity import derive_uuid
-from nornir_stack.tasks.ceph.settings import CEPH, count_copies
-from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
+from nornir_stack.tasks.ceph.door import CEPH, count_copies, derive_uuid
+from nornir_stack.tasks.loadbalancer.door import LoadBalancer
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS, CLOUD_DB, INSTANCES
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.registry import SERVICES

@@ -7,12 +7,21 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
-from nornir_stack.tasks.galera.backups.embedded import plan_embedded_backup
-from nornir_stack.tasks.openstack.backups.checks import check_saved_cloud, check_silent_hosts, have_copies, silent_host_advice
-from nornir_stack.tasks.openstack.backups.resources import Resource, cloud_contents, compute_ids, deleted_instances
-from nornir_stack.tasks.openstack.backups.saved_files import service_files
-from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
-from nornir_stack.tasks.openstack.topology import CONTROLLER, get_topology
+from nornir_stack.tasks.galera.door import plan_embedded_backup
+from nornir_stack.tasks.openstack.door import (
+    CONTROLLER,
+    Resource,
+    check_saved_cloud,
+    check_silent_hosts,
+    cloud_contents,
+    cloud_settings,
+    compute_ids,
+    deleted_instances,
+    get_topology,
+    have_copies,
+    service_files,
+    silent_host_advice,
+)
 from nornir_stack.tasks.site.backups.catalog import (
     MANIFEST,
     SEAL,
@@ -41,9 +50,9 @@ from nornir_stack.tasks.site.backups.store import (
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, FAILED_CHECK, failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
-from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, LastBackup, format_record
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.vm.settings import HYPERVISORS, machine_of
+from nornir_stack.tasks.storage.door import LAST_BACKUP, LastBackup, format_record
+from nornir_stack.tasks.system.door import write_own_file
+from nornir_stack.tasks.vm.door import HYPERVISORS, machine_of
 from nornir_stack.text import join_words, shorten_list
 
 _NETWORK_FILE_SYSTEMS = frozenset({"nfs", "cifs", "smb2"})  # as `stat -f` calls them

@@ -18,11 +18,15 @@ from nornir_stack import (
     chain,
     login_parameters,
 )
-from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
-from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
-from nornir_stack.tasks.openstack.topology import cloud_secret, get_topology
-from nornir_stack.tasks.openstack.upkeep.new_secret import apply_new_secret, check_secret_change
-from nornir_stack.tasks.system.keys.master_secret import next_secret
+from nornir_stack.tasks.openstack.door import (
+    CLOUD,
+    OPENSTACK_HOSTS,
+    apply_new_secret,
+    check_secret_change,
+    cloud_secret,
+    get_topology,
+)
+from nornir_stack.tasks.system.door import next_secret
 
 _FOLLOWERS = frozenset({"openstack.secret", "ceph.secret"})  # they know that the secret has two parts
 

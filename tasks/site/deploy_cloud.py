@@ -1,18 +1,24 @@
 """`site.deploy_cloud`: from the hypervisors to an instance, in one run with one report."""
 
 from nornir_stack import DeviceClient, LibvirtClient, OpenStackClient, Run, chain
-from nornir_stack.tasks.ceph.deploy import check_disks as check_ceph_disks
-from nornir_stack.tasks.ceph.deploy import deploy as deploy_ceph
-from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
-from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
-from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
-from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems
-from nornir_stack.tasks.openstack.installation.preflight import check_cloud, refuse_lost_controllers
-from nornir_stack.tasks.openstack.installation.steps import deploy_declared_services, finish_cloud, prepare_cloud, prepare_hosts
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
+from nornir_stack.tasks.ceph.door import check_disks as check_ceph_disks
+from nornir_stack.tasks.ceph.door import deploy as deploy_ceph
+from nornir_stack.tasks.galera.door import deploy as deploy_galera
+from nornir_stack.tasks.loadbalancer.door import deploy as deploy_loadbalancer
+from nornir_stack.tasks.openstack.door import (
+    CLOUD,
+    CLOUD_CEPH,
+    OPENSTACK_HOSTS,
+    check_cloud,
+    deploy_declared_services,
+    finish_cloud,
+    prepare_cloud,
+    prepare_hosts,
+    refuse_lost_controllers,
+    require_systems,
+)
 from nornir_stack.tasks.site.machines.requirements import check_machines
-from nornir_stack.tasks.vm.hypervisor.cloud_machines import deploy_machines
-from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS
+from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, deploy_machines
 
 SITE_HOSTS = ((HYPERVISORS | OPENSTACK_HOSTS | CLOUD_CEPH) - VMS) | CLOUD  # the VMs may not exist yet
 

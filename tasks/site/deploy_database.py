@@ -6,19 +6,13 @@ from collections.abc import Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, chain
-from nornir_stack.tasks.galera.deploy import form_cluster, prepare_members
-from nornir_stack.tasks.galera.listener_probe import MEMBERS_ANSWER, read_listeners
-from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.summary import summarize_member
-from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer
-from nornir_stack.tasks.loadbalancer.deploy import describe_listeners
-from nornir_stack.tasks.loadbalancer.haproxy import install_on_new_host as install_haproxy
-from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.web.deploy import WEB
-from nornir_stack.tasks.web.deploy import deploy as deploy_web
-from nornir_stack.tasks.web.page import last_page
-from nornir_stack.tasks.web.server.apache import install_on_new_host as install_apache
+from nornir_stack.tasks.galera.door import DB, MEMBERS_ANSWER, form_cluster, prepare_members, read_listeners, summarize_member
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, describe_listeners, require_vrrp_secrets
+from nornir_stack.tasks.loadbalancer.door import deploy as deploy_loadbalancer
+from nornir_stack.tasks.loadbalancer.door import install_on_new_host as install_haproxy
+from nornir_stack.tasks.web.door import WEB, last_page
+from nornir_stack.tasks.web.door import deploy as deploy_web
+from nornir_stack.tasks.web.door import install_on_new_host as install_apache
 
 
 @chain("site.deploy_database", hosts=DB | LOADBALANCER | WEB)

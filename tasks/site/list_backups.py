@@ -15,7 +15,7 @@ from nornir_stack.tasks.site.backups.integrity import (
 )
 from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, get_store, read_from, run_restic
 from nornir_stack.tasks.site.backups.store_access import open_store
-from nornir_stack.tasks.system.probes.present_state import read_text
+from nornir_stack.tasks.system.door import read_text
 
 DAMAGE_REMEDY = "If the data of the store are damaged, move the store aside, and run site.backup to begin a new one."
 FAILED_CHECK = "/var/lib/nornir-stack/failed-store-check"  # names the store

@@ -1,16 +1,11 @@
 """`site.replace_machine`: let an empty machine take the place of one that is lost for good."""
 
 from nornir_stack import Chain, DeviceClient, LibvirtClient, OpenStackClient, Run, chain, hosts
-from nornir_stack.tasks.ceph.parts.noout import has_noout
-from nornir_stack.tasks.ceph.replace import replace_host
-from nornir_stack.tasks.galera.steps.rolling import return_to_service
-from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
-from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
-from nornir_stack.tasks.openstack.upkeep.replacement import inspect_compute_node, require_new_machine
+from nornir_stack.tasks.ceph.door import has_noout, replace_host
+from nornir_stack.tasks.galera.door import return_to_service
+from nornir_stack.tasks.openstack.door import CLOUD_CEPH, CLOUD_DB, full_redundancy, inspect_compute_node, require_new_machine
 from nornir_stack.tasks.site.deploy_cloud import SITE_HOSTS, check_site, deploy_services, deploy_storage
-from nornir_stack.tasks.vm.hypervisor.cloud_machines import deploy_machines
-from nornir_stack.tasks.vm.settings import machine_of
+from nornir_stack.tasks.vm.door import deploy_machines, machine_of
 
 
 @chain("site.replace_machine", hosts=SITE_HOSTS, needs=[DeviceClient, LibvirtClient, OpenStackClient])

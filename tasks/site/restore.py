@@ -5,14 +5,21 @@ from collections.abc import Mapping, Sequence
 from nornir.core.task import Task
 
 from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Result, Run, bind, chain, hosts
-from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
-from nornir_stack.tasks.galera.restore import restore_cluster
-from nornir_stack.tasks.openstack.backups.resources import Resource, cloud_contents
-from nornir_stack.tasks.openstack.backups.restore import create_pools, remaining_steps, reset_clients
-from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
-from nornir_stack.tasks.openstack.nova.nodes.identity import restore_identity
-from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, get_topology
-from nornir_stack.tasks.openstack.upkeep.instances import reboot_failed_instances
+from nornir_stack.tasks.galera.door import RestoreRequest, restore_cluster
+from nornir_stack.tasks.openstack.door import (
+    CLOUD,
+    CLOUD_DB,
+    COMPUTE,
+    CONTROLLER,
+    Resource,
+    cloud_contents,
+    create_pools,
+    get_topology,
+    reboot_failed_instances,
+    remaining_steps,
+    reset_clients,
+    restore_identity,
+)
 from nornir_stack.tasks.site.backups.catalog import DATABASES, DISK, FILES, Backup, Manifest, choose_backup, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
 from nornir_stack.tasks.site.backups.files import OLD_SYSTEM, check_saved_driver, fetch_databases, restore_files
@@ -47,8 +54,7 @@ from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.conversion.old_backup import convert_restored_cloud
 from nornir_stack.tasks.site.deploy_cloud import check_site, deploy_services, deploy_storage
 from nornir_stack.tasks.site.list_backups import read_contents
-from nornir_stack.tasks.vm.hypervisor.cloud_machines import deploy_machines
-from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS
+from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, deploy_machines
 
 _CORE = CONTROLLER | CLOUD_DB
 _START_SECONDS = 300.0  # Nova starts the instances of a node one after the other

@@ -7,7 +7,7 @@ from typing import ClassVar, Literal
 from nornir.core.inventory import Inventory
 
 from nornir_stack.settings import AbsolutePath, NonNegativeInt, PositiveInt, SettingsProblem, Text
-from nornir_stack.tasks.storage.backups.bucket import BackupBucket
+from nornir_stack.tasks.storage.door import BackupBucket
 from nornir_stack.text import did_you_mean
 
 DEFAULT_FOLDER = "/var/backups/cloud"

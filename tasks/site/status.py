@@ -5,13 +5,10 @@ import time
 from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, Result, Run, UsageError, bind, chain
-from nornir_stack.tasks.maintenance.outage.note import read_note
-from nornir_stack.tasks.monitoring.settings import MONITORING
-from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
-from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.openstack.upkeep.status import report_status
-from nornir_stack.tasks.system.metrics.textfile import write_textfile
+from nornir_stack.tasks.maintenance.door import read_note
+from nornir_stack.tasks.monitoring.door import MONITORING
+from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_HOSTS, get_topology, report_status
+from nornir_stack.tasks.system.door import write_textfile
 
 
 @chain("site.status", hosts=CLOUD_HOSTS | CLOUD, needs=[OpenStackClient], locks=False)

@@ -8,10 +8,7 @@ from nornir_stack import Node, RefusedError, Result, UsageError, command, parses
 from nornir_stack.settings import Size
 from nornir_stack.tasks.storage.lvm_plan import LvmState, LvmStep, parse_lvm, plan_logical_volume, plan_volume_group
 from nornir_stack.tasks.storage.settings import Storage
-from nornir_stack.tasks.system.disks.data_disk import WIPE
-from nornir_stack.tasks.system.disks.state import read_disk
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import WIPE, get_family, packages, read_disk
 
 _PROBE = read_script("lvm_probe.sh")
 

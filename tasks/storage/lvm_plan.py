@@ -5,8 +5,7 @@ from dataclasses import dataclass
 
 from nornir_stack import RefusedError
 from nornir_stack.settings import Size
-from nornir_stack.tasks.system.disks.plan import check_unused, check_usable, wipe_steps
-from nornir_stack.tasks.system.disks.state import Disk
+from nornir_stack.tasks.system.door import Disk, check_unused, check_usable, wipe_steps
 
 _EXTENT = 4 << 20  # LVM's default. Logical volumes have whole extents.
 

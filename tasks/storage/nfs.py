@@ -6,10 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, settings_of
 from nornir_stack.tasks.storage.settings import Export, Storage
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import get_family, packages, service, write_own_file
 
 _FILE = "/etc/exports.d/nornir-stack.exports"
 _EXPORTED = "/var/lib/nfs/etab"  # written by exportfs

@@ -14,9 +14,7 @@ from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.settings import Size
-from nornir_stack.tasks.system.keys.known_hosts import add_known_host, generate_host_key
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.supported_systems import KVM
+from nornir_stack.tasks.system.door import KVM, add_known_host, generate_host_key, observe
 from nornir_stack.tasks.vm import hotplug
 from nornir_stack.tasks.vm.disks import volumes
 from nornir_stack.tasks.vm.disks.volumes import Volume, VolumeSpec

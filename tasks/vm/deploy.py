@@ -5,9 +5,8 @@ from collections.abc import Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Duration, LibvirtClient, Node, Result, Run, Selector, Survey, bind, chain, role, settings_of
-from nornir_stack.tasks.storage.lvm import volume_groups
-from nornir_stack.tasks.storage.nfs import nfs_exports
-from nornir_stack.tasks.system.probes.ssh import ssh_check
+from nornir_stack.tasks.storage.door import nfs_exports, volume_groups
+from nornir_stack.tasks.system.door import ssh_check
 from nornir_stack.tasks.vm.create import create
 from nornir_stack.tasks.vm.guest.new_nics import configure_new_nics
 from nornir_stack.tasks.vm.guest.ovs_bridges import ovs_bridges

@@ -30,14 +30,19 @@ from nornir_stack import (
 from nornir_stack.inventory import Network as PlannedNetwork
 from nornir_stack.inventory import networks_of
 from nornir_stack.settings import join_path
-from nornir_stack.tasks.networking.links import check_settings, configure_links
-from nornir_stack.tasks.networking.settings import NetworkSettings
-from nornir_stack.tasks.networking.state.observe import NetworkState, read_network
-from nornir_stack.tasks.networking.static_routes import static_routes
-from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, dhcp_addresses, public_ranges, uplink_problems
-from nornir_stack.tasks.system.firewalls.deny_tables import PRIVATE_RANGES, has_tables, reload_drop_in
-from nornir_stack.tasks.system.firewalls.rules import IPV4
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.networking.door import (
+    NetworkSettings,
+    NetworkState,
+    UplinkSettings,
+    check_settings,
+    configure_links,
+    dhcp_addresses,
+    public_ranges,
+    read_network,
+    static_routes,
+    uplink_problems,
+)
+from nornir_stack.tasks.system.door import IPV4, PRIVATE_RANGES, has_tables, observe, reload_drop_in
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.tasks.vm.libvirt_xml.network import bridge_of, has_own_bridge
 from nornir_stack.tasks.vm.networks import check_management_path, list_bridge_ports

@@ -5,9 +5,7 @@ import hashlib
 from nornir.core.task import Task
 
 from nornir_stack import Command, LibvirtClient, Node, RefusedError, Result, parses_arguments, read_script, settings_of, sh
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.settings import System
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import System, get_family, packages
 from nornir_stack.tasks.vm.disks.volumes import backing_files, refresh_pools
 from nornir_stack.tasks.vm.guest.seed_disk import first_boot_files
 from nornir_stack.tasks.vm.libvirt_xml.domain import ImageFiles

@@ -1,7 +1,7 @@
 """`web.deploy`: a test page behind the load balancer."""
 
 from nornir_stack import Chain, Check, Stage, bind, parses_arguments, role
-from nornir_stack.tasks.system.hostnames import hosts_file
+from nornir_stack.tasks.system.door import hosts_file
 from nornir_stack.tasks.web.page import TRIES, last_page, page, page_problems
 from nornir_stack.tasks.web.server.apache import apache
 from nornir_stack.tasks.web.server.table import table

@@ -8,9 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid, format_keyring
 from nornir_stack.tasks.ceph.settings import ceph_hosts
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import read_text
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import packages, read_text, write_own_file
 
 CONFIG = "/etc/ceph/ceph.conf"
 CEPH_COMMAND = ("ceph", "--connect-timeout=20")  # without it, the command waits five minutes for a monitor

@@ -9,12 +9,7 @@ from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.ceph.parts.clients import CONFIG, ceph_user, write_config, write_keyring
 from nornir_stack.tasks.ceph.parts.identity import derive_uuid, format_keyring
 from nornir_stack.tasks.ceph.settings import CEPH, PORTS, Ceph, ceph_hosts
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.probes.present_state import has_file, observe
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.services import service
-from nornir_stack.tasks.system.systemd.unit_files import write_drop_in
+from nornir_stack.tasks.system.door import firewall, has_file, observe, packages, service, write_drop_in, write_own_file
 
 _PACKAGES = ("ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd")
 _READ = read_script("read_monitor.sh")

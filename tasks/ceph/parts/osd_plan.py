@@ -6,8 +6,7 @@ from dataclasses import dataclass, field
 from nornir_stack import RefusedError
 from nornir_stack.settings import Size
 from nornir_stack.tasks.ceph.settings import SMALLEST_OSD
-from nornir_stack.tasks.system.disks.plan import check_unused, check_usable, wipe_steps
-from nornir_stack.tasks.system.disks.state import Disk
+from nornir_stack.tasks.system.door import Disk, check_unused, check_usable, wipe_steps
 from nornir_stack.text import format_size
 
 FILE = "file"  # the place of an OSD that is not on a disk

@@ -10,11 +10,7 @@ from nornir_stack.settings import Size
 from nornir_stack.tasks.ceph.parts.clients import require_own_config
 from nornir_stack.tasks.ceph.parts.osd_plan import FILE, HostStorage, Osd
 from nornir_stack.tasks.ceph.settings import Ceph
-from nornir_stack.tasks.system.disks.data_disk import WIPE
-from nornir_stack.tasks.system.disks.state import read_disk
-from nornir_stack.tasks.system.facts import read_facts
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import WIPE, observe, read_disk, read_facts, service
 
 _READ = read_script("read_osds.sh")
 _CREATE = read_script("create_osd.sh")

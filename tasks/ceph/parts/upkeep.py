@@ -3,7 +3,7 @@
 from nornir_stack import Stage, hosts
 from nornir_stack.tasks.ceph.parts.health import guard
 from nornir_stack.tasks.ceph.settings import CEPH
-from nornir_stack.tasks.system.upkeep import RoleState, Upkeep
+from nornir_stack.tasks.system.door import RoleState, Upkeep
 
 _FEWEST_HOSTS = 3  # for a majority of the monitors, while one of them reboots
 

@@ -20,9 +20,7 @@ from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.backups.streams import STREAM_FORMAT, Stream
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_last_member
-from nornir_stack.tasks.system.files.between_hosts import new_tls_identity
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import firewall, new_tls_identity, packages
 from nornir_stack.text import url_host
 
 BINLOG_PORT = 4570

@@ -13,14 +13,17 @@ from nornir_stack.tasks.galera.backups.encryption import DECRYPT, with_password
 from nornir_stack.tasks.galera.backups.recovery import Recovery
 from nornir_stack.tasks.galera.backups.run import install_tools, transfer_address
 from nornir_stack.tasks.galera.member.observe import find_datadir, read_member
-from nornir_stack.tasks.system.files.between_hosts import (
+from nornir_stack.tasks.system.door import (
+    DAY_SECONDS,
     RECEIVE_UNIT,
+    TLS_FILE,
     new_tls_identity,
+    run_transient_unit,
+    show_unit_transfer,
     socat_send,
     start_receiver,
     wait_received,
 )
-from nornir_stack.tasks.system.systemd.transient_unit import DAY_SECONDS, TLS_FILE, run_transient_unit, show_unit_transfer
 
 UNIT = "nornir-stack-restore"
 SEND_FILES = read_script("send_files.sh")

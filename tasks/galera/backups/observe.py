@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 from nornir_stack.text import parse_lists
 
 SIZE_SECONDS = 50.0

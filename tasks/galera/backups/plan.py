@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_co
 from nornir_stack.tasks.galera.planning.health import agreement_problems, describe_state
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
-from nornir_stack.tasks.storage.backups.expiry import LABEL_TIME, Retention
+from nornir_stack.tasks.storage.door import LABEL_TIME, Retention
 from nornir_stack.text import format_size, join_words
 
 SPARE = 1.1  # reserve for writes during the copy

@@ -9,9 +9,7 @@ from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.repository import repository_label
-from nornir_stack.tasks.system.software.packages import upgrade_packages
-from nornir_stack.tasks.system.software.repositories import repository
-from nornir_stack.tasks.system.systemd.services import read_unit
+from nornir_stack.tasks.system.door import read_unit, repository, upgrade_packages
 
 _RELEASE = re.compile(r"\d+\.\d+")
 _READ_RELEASE = sh("mariadb-backup --version 2>&1 | sed -n 's/.* server //p'", label="read the release of mariadb-backup")

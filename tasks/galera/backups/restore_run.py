@@ -24,8 +24,7 @@ from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_se
 from nornir_stack.tasks.galera.member.service import stop_service
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import find_text, observe
+from nornir_stack.tasks.system.door import find_text, observe, write_own_file
 
 _SWAP = read_script("swap_datadir.sh")
 _IN_PROGRESS = "restore_in_progress"  # in the data directory, so that it goes if an SST replaces the restored data

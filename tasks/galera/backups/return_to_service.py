@@ -11,7 +11,7 @@ from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.time_limits import RETURN_SECONDS
 from nornir_stack.tasks.galera.setup.lone_member import bootstrap_at_each_start
 from nornir_stack.tasks.galera.steps.checks import health_stage, members_except
-from nornir_stack.tasks.loadbalancer.settings import load_balancers
+from nornir_stack.tasks.loadbalancer.door import load_balancers
 from nornir_stack.text import join_words
 
 

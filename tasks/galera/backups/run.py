@@ -15,11 +15,17 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, read_m
 from nornir_stack.tasks.galera.member.vendors import product_on
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.repository import install_without_server_upgrade
-from nornir_stack.tasks.system.facts import facts
-from nornir_stack.tasks.system.files.between_hosts import PORT, socat_send, start_receiver
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.transient_unit import TLS_FILE, run_transient_unit, show_unit_transfer
+from nornir_stack.tasks.system.door import (
+    PORT,
+    TLS_FILE,
+    facts,
+    firewall,
+    packages,
+    run_transient_unit,
+    show_unit_transfer,
+    socat_send,
+    start_receiver,
+)
 from nornir_stack.text import format_size
 
 UNIT = "nornir-stack-backup"

@@ -14,8 +14,7 @@ from nornir_stack.tasks.galera.listener_probe import CLIENT_SECONDS, connect_as
 from nornir_stack.tasks.galera.settings import Galera, User
 from nornir_stack.tasks.galera.setup.accounts import read_first_value, sync_user
 from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, require_known_format
-from nornir_stack.tasks.loadbalancer.haproxy_config import DATABASE_PORT
-from nornir_stack.tasks.loadbalancer.settings import load_balancers
+from nornir_stack.tasks.loadbalancer.door import DATABASE_PORT, load_balancers
 from nornir_stack.text import url_host
 
 USER = "nornir_stack_heartbeat"

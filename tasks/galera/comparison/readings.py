@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from nornir_stack import DatabaseError, MySqlClient, Node
-from nornir_stack.tasks.system.probes.present_state import read_rows
+from nornir_stack.tasks.system.door import read_rows
 
 type Groups = tuple[tuple[str, ...], ...]
 """The members, grouped by equal values. The largest group is first."""

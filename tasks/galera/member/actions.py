@@ -27,7 +27,7 @@ from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member, Position
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget
 from nornir_stack.tasks.galera.planning.stalls import must_be_killed
-from nornir_stack.tasks.loadbalancer.settings import check_ports
+from nornir_stack.tasks.loadbalancer.door import check_ports
 from nornir_stack.text import join_words
 
 _KILL_STALE_SST = read_script("kill_stale_sst.sh")

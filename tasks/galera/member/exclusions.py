@@ -15,10 +15,7 @@ from nornir_stack import Node, RefusedError, Result
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.planning.given_up import merge_exclusions
 from nornir_stack.tasks.galera.planning.member import Exclusion
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import find_text, has_file, observe
-from nornir_stack.tasks.system.systemd.services import service
-from nornir_stack.tasks.system.systemd.unit_files import write_unit_file
+from nornir_stack.tasks.system.door import find_text, has_file, observe, service, write_own_file, write_unit_file
 
 RECORD = "/var/lib/nornir-stack/galera-given-up.json"  # also in probe.sh
 UNIT = "nornir-stack-galera-given-up.service"

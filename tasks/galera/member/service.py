@@ -17,7 +17,7 @@ from nornir_stack.tasks.galera.member.time_limits import (
 )
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.door import observe
 
 NO_PROGRESS = 124  # exit code of run_while_progressing.sh
 _CHECK_SECONDS = 30.0

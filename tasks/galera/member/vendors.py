@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from nornir_stack import RefusedError, read_script
-from nornir_stack.tasks.system.supported_systems import PERCONA
+from nornir_stack.tasks.system.door import PERCONA
 
 
 @dataclass(frozen=True, kw_only=True)

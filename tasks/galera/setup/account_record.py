@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.setup.privileges import (
     split_privileges,
     unquote,
 )
-from nornir_stack.tasks.system.probes.present_state import read_rows
+from nornir_stack.tasks.system.door import read_rows
 
 Account = tuple[str, str]
 Privileges = frozenset[tuple[str, str]]

@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blo
 from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, read_table, require_known_format
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash, password_hash
 from nornir_stack.tasks.galera.setup.privileges import split_privileges, undeclared_grants
-from nornir_stack.tasks.system.probes.present_state import read_rows
+from nornir_stack.tasks.system.door import read_rows
 
 PROBE_SCHEMA = SCHEMA
 _WITH_OPTION = " WITH GRANT OPTION"

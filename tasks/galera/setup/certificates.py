@@ -15,14 +15,14 @@ from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.steps.checks import members_except
-from nornir_stack.tasks.system.keys.certificate_authority import (
+from nornir_stack.tasks.system.door import (
     is_valid,
     new_authority,
     read_recent_file,
+    read_rows,
     read_secret_file,
     write_host_certificate,
 )
-from nornir_stack.tasks.system.probes.present_state import read_rows
 
 FOLDER = str(PurePosixPath(LIBRARY_TLS.ca).parent)
 AUTHORITY = f"{FOLDER}/ca.key"  # the key and the certificate of the CA, for root only

@@ -10,7 +10,7 @@ from nornir_stack.tasks.galera.member.declared import member_addresses
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.planning.donors import preferred_donors
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.loadbalancer.settings import load_balancers
+from nornir_stack.tasks.loadbalancer.door import load_balancers
 
 WRITE_KEEPING_TIME = read_script("write_keeping_time.sh")
 

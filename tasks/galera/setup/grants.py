@@ -15,7 +15,7 @@ from nornir_stack.tasks.galera.setup.privileges import (
     split_privileges,
     unquote,
 )
-from nornir_stack.tasks.system.probes.present_state import read_rows
+from nornir_stack.tasks.system.door import read_rows
 
 _WITH_OPTION = f" WITH {OPTION}"
 _NO_ACCOUNT = 1141  # ER_NONEXISTING_GRANT

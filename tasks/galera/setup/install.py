@@ -18,13 +18,16 @@ from nornir_stack.tasks.galera.setup.refused_options import option_warnings
 from nornir_stack.tasks.galera.setup.releases import version_blockers
 from nornir_stack.tasks.galera.setup.repository import configure_repository, install_without_server_upgrade
 from nornir_stack.tasks.galera.setup.view_check import install_view_check
-from nornir_stack.tasks.system.facts import facts
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.software.automatic_updates import exclude_from_updates
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.require_mount import require_mount
-from nornir_stack.tasks.system.systemd.services import list_running, service
+from nornir_stack.tasks.system.door import (
+    exclude_from_updates,
+    facts,
+    firewall,
+    list_running,
+    observe,
+    packages,
+    require_mount,
+    service,
+)
 
 # A new host does not have the program.
 _READ_CONFIG = 'command -v my_print_defaults >/dev/null || exit 0; my_print_defaults --defaults-file=/dev/stdin "$@"'

@@ -9,7 +9,7 @@ from nornir_stack.tasks.galera.member.vendors import Product
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.setup.provider_options import provider_problems
 from nornir_stack.tasks.galera.setup.refused_options import option_problems
-from nornir_stack.tasks.system.files.templates import render
+from nornir_stack.tasks.system.door import render
 
 _MIB = 1 << 20
 _MOST_THREADS = 16

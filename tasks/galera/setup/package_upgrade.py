@@ -9,9 +9,14 @@ from nornir_stack.tasks.galera.member.actions import prepare_to_join
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.service import start_service, stop_service, upgrade_system_tables
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.software.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
-from nornir_stack.tasks.system.software.transaction import PackageTransaction, Simulation
+from nornir_stack.tasks.system.door import (
+    LOCK_SECONDS,
+    MANAGERS,
+    TRANSACTION_SECONDS,
+    PackageTransaction,
+    Simulation,
+    get_family,
+)
 
 CHECK_UPDATE = read_script("check_update.sh")
 _LIST_SECONDS = 90.0

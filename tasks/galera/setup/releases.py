@@ -8,9 +8,7 @@ from nornir_stack import Node, Result
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member
 from nornir_stack.tasks.galera.planning.compatibility import format_release, parse_version
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.system.facts import read_facts
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.supported_systems import mariadb_notes
+from nornir_stack.tasks.system.door import mariadb_notes, observe, read_facts
 
 # The releases in these systems' own repositories. A new host may not have package lists yet.
 _PACKAGED = {

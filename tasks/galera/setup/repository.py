@@ -7,11 +7,15 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.software.packages import LOCK_SECONDS, MANAGERS, packages
-from nornir_stack.tasks.system.software.repositories import repository
-from nornir_stack.tasks.system.software.transaction import PackageTransaction
-from nornir_stack.tasks.system.systemd.services import service_status
+from nornir_stack.tasks.system.door import (
+    LOCK_SECONDS,
+    MANAGERS,
+    PackageTransaction,
+    get_family,
+    packages,
+    repository,
+    service_status,
+)
 
 
 def repository_label(galera: Galera) -> str:

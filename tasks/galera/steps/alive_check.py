@@ -14,8 +14,7 @@ from nornir_stack.tasks.galera.planning.health import primary_exists_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.steps.checks import members_except
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status
 from nornir_stack.text import join_words
 
 

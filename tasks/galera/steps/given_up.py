@@ -9,8 +9,7 @@ from nornir_stack.tasks.galera.member.exclusions import apply_exclusions, read_e
 from nornir_stack.tasks.galera.planning.given_up import known_exclusions
 from nornir_stack.tasks.galera.planning.member import Exclusion, Member
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import AdminState, backend_status, set_server
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, AdminState, backend_status, set_server
 
 
 def share_exclusions(

@@ -12,8 +12,7 @@ from nornir_stack.tasks.galera.member.observe import RUNNING_BACKUPS, get_member
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.setup.lost_clients import lost_clients, read_server_use
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState, backend_status
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, HaproxyState, backend_status
 from nornir_stack.text import parse_lists
 
 # Configuration files, and folders with `*.cnf` in them: my.cnf(5), on Red Hat and on Debian.

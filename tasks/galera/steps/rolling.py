@@ -19,8 +19,7 @@ from nornir_stack.tasks.galera.planning.restart_order import RestartStep, rotati
 from nornir_stack.tasks.galera.setup.package_upgrade import download_packages, upgrade_tables
 from nornir_stack.tasks.galera.steps.checks import has_joined
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status, set_server
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status, set_server
 
 
 def safe_to_stop(name: str, waiting: Sequence[str] = ()) -> Check[RollingTarget]:

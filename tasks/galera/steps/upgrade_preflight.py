@@ -10,8 +10,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, read_m
 from nornir_stack.tasks.galera.planning.compatibility import UpgradePreflight, parse_version
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade
 from nornir_stack.tasks.galera.setup.repository import has_repository
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.software.packages import MANAGERS
+from nornir_stack.tasks.system.door import MANAGERS, get_family
 from nornir_stack.text import parse_lists, parse_pairs
 
 _PROBE = read_script("upgrade_preflight.sh")

@@ -20,9 +20,8 @@ from nornir_stack.tasks.galera.planning.health import join_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.steps.rolling import drain_stage, restart_member, return_to_service, safe_to_stop
 from nornir_stack.tasks.galera.steps.shutdown import stop_member
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.system.upkeep import RoleState, Upkeep
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status
+from nornir_stack.tasks.system.door import RoleState, Upkeep
 from nornir_stack.text import shorten_list
 
 _DRAINED = "still drained"

@@ -9,10 +9,17 @@ from nornir_stack import CommandError, Node, RefusedError, Result, Secret, read_
 from nornir_stack.tasks.maintenance.archives.status import CONTENT, tar_paths
 from nornir_stack.tasks.maintenance.roles import upkeep_of
 from nornir_stack.tasks.maintenance.settings import Archive
-from nornir_stack.tasks.system.files.between_hosts import PORT, RECEIVE_UNIT, socat_send, start_receiver, wait_received
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.transient_unit import TLS_FILE, run_transient_unit
+from nornir_stack.tasks.system.door import (
+    PORT,
+    RECEIVE_UNIT,
+    TLS_FILE,
+    firewall,
+    packages,
+    run_transient_unit,
+    socat_send,
+    start_receiver,
+    wait_received,
+)
 
 STATE = "/var/lib/nornir-stack/archive"
 SEND_UNIT = "nornir-stack-archive"

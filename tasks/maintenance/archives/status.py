@@ -16,8 +16,8 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, read_script, settings_of, sh
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
-from nornir_stack.tasks.storage.backups.expiry import LABEL_TIME, Retention
-from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
+from nornir_stack.tasks.storage.door import LABEL_TIME, Retention
+from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 
 DIGITS = 12
 CONFIRM_SECONDS = 12 * 3600  # confirm an archive only once a night

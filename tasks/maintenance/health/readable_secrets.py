@@ -5,7 +5,7 @@ import shlex
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
-from nornir_stack.tasks.system.upkeep import Finding
+from nornir_stack.tasks.system.door import Finding
 
 _SEARCH = read_script("readable_secrets.sh")
 _SECONDS = 300.0

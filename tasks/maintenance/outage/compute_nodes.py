@@ -6,9 +6,7 @@ from nornir_stack import Cluster, Run, hosts
 from nornir_stack.tasks.maintenance.patching.plan import rank
 from nornir_stack.tasks.maintenance.patching.state import patch_state
 from nornir_stack.tasks.maintenance.patching.steps import patch_host, patch_member
-from nornir_stack.tasks.openstack.topology import COMPUTE
-from nornir_stack.tasks.openstack.upkeep.instances import read_reboot_blockers
-from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines
+from nornir_stack.tasks.openstack.door import COMPUTE, read_reboot_blockers, redundant_machines
 
 
 def reboot_compute_nodes(run: Run, names: Sequence[str], stoppable: Sequence[str], clusters: Sequence[Cluster]) -> list[str]:

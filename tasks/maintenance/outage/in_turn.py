@@ -25,11 +25,7 @@ from nornir_stack.tasks.maintenance.outage.steps import (
 from nornir_stack.tasks.maintenance.patching.state import PatchState
 from nornir_stack.tasks.maintenance.resume import left_out_blockers
 from nornir_stack.tasks.maintenance.roles import upkeep_in
-from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.topology import COMPUTE
-from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
-from nornir_stack.tasks.openstack.upkeep.instances import empty_nodes, plan_nodes
-from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
+from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, COMPUTE, cloud_clusters, empty_nodes, full_redundancy, plan_nodes
 
 
 def reboot_in_turn(

@@ -5,13 +5,11 @@ from collections.abc import Mapping, Sequence
 from nornir.core.inventory import Inventory
 
 from nornir_stack import Cluster, role, shell_hosts
-from nornir_stack.tasks.ceph.settings import CEPH
-from nornir_stack.tasks.galera.member.declared import DB
+from nornir_stack.tasks.ceph.door import CEPH
+from nornir_stack.tasks.galera.door import DB
 from nornir_stack.tasks.maintenance.outage.note import Outage
 from nornir_stack.tasks.maintenance.patching.state import PatchState
-from nornir_stack.tasks.openstack.declared.cloud_host import INSTANCES
-from nornir_stack.tasks.openstack.topology import CONTROLLER
-from nornir_stack.tasks.openstack.upkeep.instances import NodePlan
+from nornir_stack.tasks.openstack.door import CONTROLLER, INSTANCES, NodePlan
 from nornir_stack.text import join_words
 
 # These need a majority of their members. Each controller is a member of RabbitMQ and of OVN's databases.

@@ -3,11 +3,9 @@
 from collections.abc import Collection, Mapping, Sequence
 
 from nornir_stack import Cluster, RefusedError, Run, Survey, chain, hosts
-from nornir_stack.tasks.ceph.parts.health import service_problems as ceph_problems
-from nornir_stack.tasks.ceph.parts.state import cluster_state
-from nornir_stack.tasks.ceph.settings import CEPH
-from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.steps.shutdown import require_database_can_stop, stop_database
+from nornir_stack.tasks.ceph.door import CEPH, cluster_state
+from nornir_stack.tasks.ceph.door import service_problems as ceph_problems
+from nornir_stack.tasks.galera.door import DB, require_database_can_stop, stop_database
 from nornir_stack.tasks.maintenance.outage.in_turn import reboot_in_turn
 from nornir_stack.tasks.maintenance.outage.note import Outage
 from nornir_stack.tasks.maintenance.outage.plan import command_blockers, hosts_on, plan_outage, quorum_blockers, vm_blockers
@@ -23,9 +21,7 @@ from nornir_stack.tasks.maintenance.outage.steps import (
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
 from nornir_stack.tasks.maintenance.power import stop_services
 from nornir_stack.tasks.maintenance.resume import left_out_blockers
-from nornir_stack.tasks.openstack.topology import COMPUTE
-from nornir_stack.tasks.openstack.upkeep.instances import NodePlan, empty_nodes, plan_nodes
-from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines
+from nornir_stack.tasks.openstack.door import COMPUTE, NodePlan, empty_nodes, plan_nodes, redundant_machines
 
 
 def reboot_machines(

@@ -11,8 +11,7 @@ from nornir_stack.tasks.maintenance.health.checks.packages import find_package_e
 from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_sections
 from nornir_stack.tasks.maintenance.roles import upkeep_of
-from nornir_stack.tasks.system.reboot import own_boot_id
-from nornir_stack.tasks.system.upkeep import RoleState
+from nornir_stack.tasks.system.door import RoleState, own_boot_id
 
 # The order of patching. The first role of a host counts.
 ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")

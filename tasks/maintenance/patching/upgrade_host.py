@@ -7,9 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import ConnectError, Node, RefusedError, Result, TimedOutError, read_script, sh
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.reboot import REBOOT_SECONDS, start_reboot
-from nornir_stack.tasks.system.software.packages import LOCK_SECONDS, MANAGERS, TRANSACTION_SECONDS
+from nornir_stack.tasks.system.door import LOCK_SECONDS, MANAGERS, REBOOT_SECONDS, TRANSACTION_SECONDS, get_family, start_reboot
 from nornir_stack.text import format_diff, format_duration
 
 _LISTS_ARE_FRESH = read_script("lists_are_fresh.sh")

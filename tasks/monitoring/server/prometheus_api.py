@@ -4,7 +4,7 @@ import re
 from http import HTTPStatus
 
 from nornir_stack import Node
-from nornir_stack.tasks.system.probes.http import probe_http
+from nornir_stack.tasks.system.door import probe_http
 
 
 def read_page(node: Node, port: int, path: str) -> str | None:

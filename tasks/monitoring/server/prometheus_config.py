@@ -10,10 +10,10 @@ from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
 from nornir_stack import RefusedError, settings_of, shell_hosts
-from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.galera.door import Galera
 from nornir_stack.tasks.monitoring.exporters import exporter_ports
 from nornir_stack.tasks.monitoring.settings import MONITORING
-from nornir_stack.tasks.vm.guest.addresses import address_for_clients
+from nornir_stack.tasks.vm.door import address_for_clients
 from nornir_stack.text import url_host
 
 FOLDER = "/etc/prometheus/nornir-stack"

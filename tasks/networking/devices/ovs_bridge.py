@@ -7,11 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, read_script, sh
 from nornir_stack.tasks.networking.devices.interface_names import name_file
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import has_file
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.services import UnitState, service
+from nornir_stack.tasks.system.door import UnitState, get_family, has_file, packages, service, write_own_file
 from nornir_stack.text import parse_pairs
 from nornir_stack.values import is_device_name
 

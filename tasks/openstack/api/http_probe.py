@@ -9,7 +9,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from nornir_stack import Node, UsageError
-from nornir_stack.tasks.system.probes.http import probe_http
+from nornir_stack.tasks.system.door import probe_http
 from nornir_stack.text import url_host
 
 _PORTS = {"http": 80, "https": 443}

@@ -10,7 +10,7 @@ from nornir_stack.tasks.openstack.audit.listeners import find_undeclared, read_l
 from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.topology import CONTROLLER, is_own_cloud
-from nornir_stack.tasks.system.upkeep import Finding, unchecked_hosts
+from nornir_stack.tasks.system.door import Finding, unchecked_hosts
 from nornir_stack.text import join_words
 
 

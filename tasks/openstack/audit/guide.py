@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.security.permissions import DASHBOARD_SETTINGS, read_permissions, wanted_permissions
 from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.upkeep import Finding
+from nornir_stack.tasks.system.door import Finding
 from nornir_stack.text import join_words
 
 Option = Callable[[str, str, str], str]  # section, name and default, to the value in lower case

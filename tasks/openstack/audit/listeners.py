@@ -8,9 +8,9 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, login_parameters, sh
-from nornir_stack.tasks.galera.backups.binlog_stream import BINLOG_PORT
+from nornir_stack.tasks.galera.door import BINLOG_PORT
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, parse_address
-from nornir_stack.tasks.system.upkeep import Finding
+from nornir_stack.tasks.system.door import Finding
 
 _READ = "ss -Htulnp && echo ---- && ip -o address show scope global"
 _PROGRAM = re.compile(r'users:\(\("([^"]*)"')

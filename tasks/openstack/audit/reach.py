@@ -10,15 +10,13 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, find_open_ports, settings_of
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
+from nornir_stack.tasks.loadbalancer.door import LoadBalancer
+from nornir_stack.tasks.networking.door import UplinkSettings
 from nornir_stack.tasks.openstack.audit.listeners import HostListeners
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
-from nornir_stack.tasks.system.firewalls.deny_tables import PRIVATE_RANGES
-from nornir_stack.tasks.system.firewalls.rules import Network
-from nornir_stack.tasks.system.upkeep import Finding
-from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings
+from nornir_stack.tasks.system.door import PRIVATE_RANGES, Finding, Network
+from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, HypervisorSettings, VmSettings
 
 _INSTANCES, _THIS_MACHINE = "the network of instances", "this machine"
 _IPV4 = 4

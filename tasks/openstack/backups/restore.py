@@ -12,7 +12,7 @@ from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.openstack.neutron.ovn_sync import forget_old_databases
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK, get_topology
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import service
 
 
 def require_saved_driver(node: Node, read_saved: Callable[[str], str]) -> None:

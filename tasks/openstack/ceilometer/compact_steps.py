@@ -29,8 +29,7 @@ from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import (
 from nornir_stack.tasks.openstack.ceilometer.settings import MongoSettings
 from nornir_stack.tasks.openstack.services.ceilometer import CEILOMETER_CONF
 from nornir_stack.tasks.openstack.services.registry import units_reading
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import get_family, service
 from nornir_stack.text import format_diff
 
 _TIMEOUT = 12 * 3600.0

@@ -9,8 +9,7 @@ from nornir_stack.tasks.openstack.ceilometer.compact_steps import compact, compa
 from nornir_stack.tasks.openstack.ceilometer.mongodb_prune import mongodb_size
 from nornir_stack.tasks.openstack.services.ceilometer import CEILOMETER_CONF
 from nornir_stack.tasks.openstack.services.registry import units_reading
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.systemd.services import list_running
+from nornir_stack.tasks.system.door import get_family, list_running
 
 CONTROLLER = role("controller")
 # Stopped units, one in each line. A reboot removes the file, and systemd then starts the units by itself.

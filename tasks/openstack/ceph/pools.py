@@ -3,8 +3,7 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
-from nornir_stack.tasks.ceph.parts.clients import ceph_user
-from nornir_stack.tasks.ceph.pools import pool
+from nornir_stack.tasks.ceph.door import ceph_user, pool
 
 IMAGES, VOLUMES, INSTANCES = "images", "volumes", "vms"
 # The user of each service, with its profile in each of its pools.

@@ -5,8 +5,7 @@ from collections.abc import Mapping
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Selector, read_script, sh
-from nornir_stack.tasks.system.probes.present_state import is_active, read_text
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import is_active, read_text, service
 from nornir_stack.text import join_words, parse_pairs
 
 NAME_FILE = "/etc/iscsi/initiatorname.iscsi"

@@ -14,10 +14,7 @@ from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.door import observe, packages, restart_if_stale, write_own_file
 
 ServiceState = Literal["up", "down", "starting"]
 CinderServices = tuple[tuple[str, str, ServiceState], ...]  # host, program and state

@@ -27,10 +27,7 @@ from nornir_stack.tasks.openstack.config.settings import ConfigSettings, Section
 from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.services.registry import RunningUnit, all_units, dialect_of, units_reading, units_to_restart
 from nornir_stack.tasks.openstack.settings import Plain
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import find_text, read_text
-from nornir_stack.tasks.system.systemd.services import restart_unit
+from nornir_stack.tasks.system.door import find_text, get_family, read_text, restart_unit, write_own_file
 from nornir_stack.text import parse_pairs
 
 READ_TIMES = read_script("read_file_and_unit_times.sh")

@@ -4,7 +4,7 @@ from nornir_stack import Node
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.service import Files
-from nornir_stack.tasks.system.probes.present_state import read_text
+from nornir_stack.tasks.system.door import read_text
 
 
 def with_defaults(node: Node, configuration: Files, defaults: Files) -> Files:

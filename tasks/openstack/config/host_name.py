@@ -7,7 +7,7 @@ from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.neutron import NEUTRON_CONF
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.services.service import Files
-from nornir_stack.tasks.system.probes.present_state import observe, read_text
+from nornir_stack.tasks.system.door import observe, read_text
 
 
 def with_host_name(node: Node, configuration: Files) -> Files:

@@ -22,7 +22,7 @@ from nornir_stack import (
     settings_of,
     sh,
 )
-from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
+from nornir_stack.tasks.loadbalancer.door import LoadBalancer
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.existing.shape import check_shape
@@ -42,10 +42,7 @@ from nornir_stack.tasks.openstack.firewall.rules import TABLE, render_rules
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWORK, get_topology, is_own_cloud
-from nornir_stack.tasks.system.firewalls.deny_tables import has_tables, reload_drop_in
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.probes.present_state import find_text, has_file, observe
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import find_text, firewall, has_file, has_tables, observe, packages, reload_drop_in
 
 RULES = "/etc/nornir-stack/ports.nft"
 _UNKNOWN_RULES = "Its rules may admit the new addresses. Run openstack.deploy_firewall when it answers."

@@ -9,12 +9,10 @@ from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import Selector, settings_of
 from nornir_stack.inventory import addresses_of, networks_of
-from nornir_stack.tasks.ceph.settings import PORTS as CEPH_PORTS
-from nornir_stack.tasks.ceph.settings import Ceph
-from nornir_stack.tasks.galera.backups.binlog_stream import PORT as BINLOG_PORT
-from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.loadbalancer.haproxy_config import PEER_PORT
-from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, check_ports
+from nornir_stack.tasks.ceph.door import PORTS as CEPH_PORTS
+from nornir_stack.tasks.ceph.door import Ceph
+from nornir_stack.tasks.galera.door import BINLOG_PORT, Galera
+from nornir_stack.tasks.loadbalancer.door import PEER_PORT, LoadBalancer, check_ports
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_BALANCERS, CLOUD_DB, INSTANCES
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.declared.nova_settings import Instance, InstanceSettings, NovaSettings
@@ -33,8 +31,8 @@ from nornir_stack.tasks.openstack.topology import (
     Topology,
     get_topology,
 )
-from nornir_stack.tasks.system.files.between_hosts import PORT as TRANSFER_PORT
-from nornir_stack.tasks.system.firewalls.rules import Network
+from nornir_stack.tasks.system.door import PORT as TRANSFER_PORT
+from nornir_stack.tasks.system.door import Network
 
 Address = IPv4Address | IPv6Address
 DATABASE_HOSTS = CLOUD_DB | CLOUD_BALANCERS

@@ -4,8 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from nornir_stack.tasks.openstack.firewall.ports import PUBLIC_PORTS, Address, HostPorts
 from nornir_stack.tasks.openstack.services.service import Port
-from nornir_stack.tasks.system.firewalls.deny_tables import format_chain, format_names, format_set, format_tables
-from nornir_stack.tasks.system.firewalls.rules import IPV4, IPV6
+from nornir_stack.tasks.system.door import IPV4, IPV6, format_chain, format_names, format_set, format_tables
 
 TABLE = "nornir_stack_ports"
 _FAMILIES = {IPV4: "ip", IPV6: "ip6"}

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.system.distributions import Family
+from nornir_stack.tasks.system.door import Family
 
 type Mpm = Literal["event", "worker", "prefork"]
 MPMS: tuple[Mpm, ...] = ("event", "worker", "prefork")

@@ -9,10 +9,7 @@ from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessio
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import has_file
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.door import has_file, packages, restart_if_stale, write_own_file
 
 _APACHE = "/etc/apache2"
 _DEFAULT_SITE = f"{_APACHE}/sites-enabled/default-ssl.conf"

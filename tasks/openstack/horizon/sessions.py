@@ -4,10 +4,7 @@ import json
 
 from nornir_stack import Node
 from nornir_stack.tasks.openstack.services.common_options import CACHE_RETRY_SECONDS
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import has_file, read_text
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import has_file, packages, read_text, service, write_own_file
 
 _FOLDER = "/etc/openstack-dashboard/local_settings.d"
 SESSIONS = f"{_FOLDER}/_0101_nornir_stack_sessions.py"

@@ -22,11 +22,7 @@ from nornir_stack.tasks.openstack.horizon.apache_mpm import (
 from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessions
 from nornir_stack.tasks.openstack.horizon.settings import HorizonSettings
 from nornir_stack.tasks.openstack.horizon.worker_sizes import WorkerSizes, compute_sizes, event_config, with_sizes
-from nornir_stack.tasks.system.distributions import Family
-from nornir_stack.tasks.system.facts import facts, get_family
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale
-from nornir_stack.tasks.system.systemd.services import restart_unit, service
+from nornir_stack.tasks.system.door import Family, facts, get_family, is_stale, packages, restart_unit, service
 from nornir_stack.text import format_diff
 
 CONTROLLERS = role("controller")

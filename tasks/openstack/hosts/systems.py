@@ -11,7 +11,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Run, Selector, settings_of
 from nornir_stack.tasks.openstack.settings import CinderSettings, SwiftSettings
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
-from nornir_stack.tasks.system.facts import read_facts
+from nornir_stack.tasks.system.door import read_facts
 from nornir_stack.text import join_words
 
 SYSTEM, SUITE = ("debian", "13"), "trixie"

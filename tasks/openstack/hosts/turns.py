@@ -8,8 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Check, Cluster, Node, Result, Run, bind, chain, hosts
 from nornir_stack.tasks.openstack.topology import CONTROLLER
-from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale, restart_if_stale
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import is_stale, restart_if_stale, service
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ from typing import Any
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
-from nornir_stack.tasks.networking.uplink_settings import outside_address
+from nornir_stack.tasks.networking.door import outside_address
 from nornir_stack.tasks.openstack.api.lookups import read_cloud
 from nornir_stack.tasks.openstack.deploy import AccessInfo, access_info
 from nornir_stack.tasks.openstack.nova.instances.declared import declared_instances

@@ -7,7 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Selector, bind, hosts, settings_of
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
+from nornir_stack.tasks.loadbalancer.door import require_vrrp_secrets
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
@@ -16,9 +16,8 @@ from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, SUITE
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, Topology, get_topology
-from nornir_stack.tasks.system.keys.master_secret import RECORD, require_strong
-from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings, machine_of
-from nornir_stack.tasks.vm.uplinks.common_networks import tied_network_blockers
+from nornir_stack.tasks.system.door import RECORD, require_strong
+from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, HypervisorSettings, VmSettings, machine_of, tied_network_blockers
 from nornir_stack.text import join_words
 
 

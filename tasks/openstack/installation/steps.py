@@ -22,8 +22,8 @@ from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_co
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
-from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.vm.hypervisor.cloud_machines import PORT_SECONDS
+from nornir_stack.tasks.system.door import hosts_file
+from nornir_stack.tasks.vm.door import PORT_SECONDS
 
 
 def prepare_cloud(run: Run) -> None:

@@ -10,7 +10,7 @@ from nornir.core.task import Task
 from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, UsageError, bind, chain, hosts, read_script, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.topology import CONTROLLER
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import packages
 
 KEYSTONE_CONF = "/etc/keystone/keystone.conf"
 FOLDER = "/etc/keystone/fernet-keys"

@@ -31,11 +31,15 @@ from nornir_stack.tasks.openstack.keystone.login_form import ask_for_domain
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings, LdapDomain, TestUser
 from nornir_stack.tasks.openstack.settings import Value
 from nornir_stack.tasks.openstack.topology import CONTROLLER
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import has_file, read_text, succeeds
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.services import service_status
+from nornir_stack.tasks.system.door import (
+    has_file,
+    packages,
+    read_text,
+    restart_if_stale,
+    service_status,
+    succeeds,
+    write_own_file,
+)
 from nornir_stack.text import did_you_mean
 
 KEYSTONE_CONF = "/etc/keystone/keystone.conf"

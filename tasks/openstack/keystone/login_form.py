@@ -7,10 +7,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import has_file, observe
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.door import get_family, has_file, observe, restart_if_stale, write_own_file
 
 _CONFIG = "/etc/openstack-dashboard"
 _NAME = "_0102_nornir_stack_domains.py"

@@ -11,14 +11,11 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from nornir.core.task import Task
 
 from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, refuse, sh
-from nornir_stack.tasks.galera.setup.accounts import quote_identifier
-from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blockers, sync_grants
-from nornir_stack.tasks.galera.setup.password_hashes import native_hash
+from nornir_stack.tasks.galera.door import list_databases, narrowing_blockers, native_hash, quote_identifier, sync_grants
 from nornir_stack.tasks.openstack.services.service import Database, Service
 from nornir_stack.tasks.openstack.services.topology_values import DATABASE_AUTHORITY, database_user
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import find_text, observe, read_rows
+from nornir_stack.tasks.system.door import find_text, observe, read_rows, write_own_file
 
 _TIMEOUT = 30
 _NO_TABLE, _NO_DATABASE, _DENIED = 1146, 1049, (1044, 1045)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR, ER_*_ACCESS_DENIED

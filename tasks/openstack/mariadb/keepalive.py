@@ -3,8 +3,8 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
-from nornir_stack.tasks.loadbalancer.settings import load_balancers
-from nornir_stack.tasks.system.sysctl import sysctl
+from nornir_stack.tasks.loadbalancer.door import load_balancers
+from nornir_stack.tasks.system.door import sysctl
 
 # In seconds, see tcp(7). The kernel of a busy peer still answers, so a slow query is not cut.
 KEEPALIVE = {

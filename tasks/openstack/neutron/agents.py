@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Survey, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
-from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch
+from nornir_stack.tasks.networking.door import open_vswitch
 from nornir_stack.tasks.openstack.api.lookups import read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.defaults import with_defaults
@@ -33,10 +33,7 @@ from nornir_stack.tasks.openstack.topology import (
     controller_settings,
     get_topology,
 )
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.services import one_uptime_check
+from nornir_stack.tasks.system.door import observe, one_uptime_check, packages, restart_if_stale
 
 # The module may be loaded, built into the kernel, or loadable.
 _HAS_KERNEL_MODULE = "[ -d /sys/module/openvswitch ] || modprobe --quiet --dry-run openvswitch 2>/dev/null"

@@ -13,9 +13,7 @@ from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, OVS_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import OVS_PLUGIN_INI
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.probes.present_state import find_text, has_file, succeeds
-from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale
-from nornir_stack.tasks.system.systemd.services import restart_unit
+from nornir_stack.tasks.system.door import find_text, has_file, is_stale, restart_unit, succeeds
 
 AGENT_UNIT = "neutron-openvswitch-agent.service"
 AGENT_INI = AGENT_FILES[OVS_AGENT]

@@ -12,9 +12,7 @@ from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettin
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_WORKER
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.probes.present_state import find_text
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.services import service_status
+from nornir_stack.tasks.system.door import find_text, restart_if_stale, service_status
 
 # Other distributions than Debian have the last one.
 _SERVER_UNITS = (

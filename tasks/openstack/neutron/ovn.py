@@ -25,12 +25,15 @@ from nornir_stack.tasks.openstack.services.neutron import (
 )
 from nornir_stack.tasks.openstack.services.service import Section
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password, get_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.keys.certificate_authority import derive_authority, write_host_certificate
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import (
+    derive_authority,
+    observe,
+    packages,
+    restart_if_stale,
+    service,
+    write_host_certificate,
+    write_own_file,
+)
 from nornir_stack.text import format_diff, parse_pairs
 
 AUTHORITY = f"{OVN_FOLDER}/ca.pem"

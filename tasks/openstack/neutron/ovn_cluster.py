@@ -33,10 +33,14 @@ from nornir_stack.tasks.openstack.services.neutron import (
     ovn_certificate,
 )
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.keys.certificate_authority import derive_authority, write_host_certificate
-from nornir_stack.tasks.system.probes.present_state import observe, read_text
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import (
+    derive_authority,
+    observe,
+    packages,
+    read_text,
+    write_host_certificate,
+    write_own_file,
+)
 
 OVN_CLIENTS = ("neutron", "octavia")
 _CONTROLLER_AUTHORITY = f"{OVN_FOLDER}/controller-ca.pem"

@@ -6,8 +6,7 @@ from nornir_stack import Node, RefusedError, Result, sh
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_CONTROLLER, OVN_METADATA_AGENT
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import has_file, is_active, observe
+from nornir_stack.tasks.system.door import has_file, is_active, observe, write_own_file
 from nornir_stack.text import shorten_list
 
 _UNFINISHED = "/var/lib/ovn/nornir-stack-rebuild"

@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError, parses_arguments
 from nornir_stack.remote_files.ini import get_values
-from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
+from nornir_stack.tasks.networking.door import open_vswitch, ovs_bridge
 from nornir_stack.tasks.openstack.api.lookups import find_provider_network
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
@@ -20,10 +20,7 @@ from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, L3_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import SINGLE_NETWORK_OPTIONS
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.probes.present_state import read_text
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.services import service, service_status
-from nornir_stack.tasks.system.systemd.unit_files import write_unit_file
+from nornir_stack.tasks.system.door import read_text, restart_if_stale, service, service_status, write_unit_file
 from nornir_stack.text import did_you_mean
 
 L3_INI = AGENT_FILES[L3_AGENT]

@@ -42,8 +42,7 @@ from nornir_stack.tasks.openstack.nova.instances.instance_plan import (
     plan_steps,
 )
 from nornir_stack.tasks.openstack.nova.instances.virtual_ip import allow_virtual_ip
-from nornir_stack.tasks.system.keys.known_hosts import add_known_host
-from nornir_stack.tasks.system.probes.ssh import ssh_check
+from nornir_stack.tasks.system.door import add_known_host, ssh_check
 from nornir_stack.text import did_you_mean, format_duration, shorten_list
 
 _BOOT_SECONDS = 900.0

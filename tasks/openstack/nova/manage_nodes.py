@@ -47,8 +47,7 @@ from nornir_stack.tasks.openstack.security.permissions import protect_files
 from nornir_stack.tasks.openstack.security.secret_record import check_secret
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, get_topology
-from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.system.systemd.services import restart_service, service_status
+from nornir_stack.tasks.system.door import hosts_file, restart_service, service_status
 
 _AGENT_SECONDS = 180.0
 

@@ -39,12 +39,7 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
     has_library_certificate,
 )
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
-from nornir_stack.tasks.system.keys.master_secret import RECORD
-from nornir_stack.tasks.system.probes.present_state import has_file
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import RECORD, firewall, get_family, has_file, packages, service
 
 _OK = 200
 _PROXY_TYPE_FILE = "/etc/default/nova-consoleproxy"

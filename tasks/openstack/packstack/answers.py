@@ -20,8 +20,8 @@ from nornir_stack.tasks.openstack.topology import (
     cloud_password,
     listener_address,
 )
-from nornir_stack.tasks.storage.settings import Storage
-from nornir_stack.tasks.system.settings import System
+from nornir_stack.tasks.storage.door import Storage
+from nornir_stack.tasks.system.door import System
 
 VOLUME_GROUP = "cinder-volumes"
 _INSTALL = re.compile(r"CONFIG_([A-Z]+)_INSTALL")

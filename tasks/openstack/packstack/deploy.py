@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.packstack.preflight import (
 )
 from nornir_stack.tasks.openstack.packstack.run import check_end, running_messages, start, status, write_answers
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
-from nornir_stack.tasks.system.supported_systems import PACKSTACK
+from nornir_stack.tasks.system.door import PACKSTACK
 
 PACKSTACK_HOSTS = CONTROLLER | NETWORK | COMPUTE | STORAGE
 

@@ -12,7 +12,7 @@ from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettin
 from nornir_stack.tasks.openstack.packstack.answers import VOLUME_GROUP
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings, get_controller
 from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, STORAGE, address_of
-from nornir_stack.tasks.storage.settings import Storage
+from nornir_stack.tasks.storage.door import Storage
 
 _READ_FACTS = read_script("read_host_facts.sh")
 _TIMEOUT = 300.0

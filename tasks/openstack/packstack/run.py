@@ -12,7 +12,7 @@ from nornir_stack import Node, RefusedError, Result, Survey, read_script, settin
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.packstack.answers import format_answer_file, get_answers
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.door import observe
 from nornir_stack.text import shorten_list
 
 UNIT = "nornir-stack-packstack"

@@ -15,9 +15,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script
-from nornir_stack.tasks.loadbalancer.haproxy import check_config
-from nornir_stack.tasks.loadbalancer.haproxy_config import CLOUD_PROXY_PORT
-from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT
+from nornir_stack.tasks.loadbalancer.door import CLOUD_PROXY_PORT, PUBLIC_UNIT, UNIT, check_config
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.security.certificates import PROXY_CERTIFICATE, write_service_certificate
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
@@ -26,12 +24,15 @@ from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT, RABBITMQ_TLS_PORT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import Topology, address_of, get_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.files.templates import render
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.sysctl import sysctl
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.unit_files import write_drop_in, write_unit_file
+from nornir_stack.tasks.system.door import (
+    packages,
+    render,
+    restart_if_stale,
+    sysctl,
+    write_drop_in,
+    write_own_file,
+    write_unit_file,
+)
 
 PROXY_UNIT = "haproxy-openstack.service"
 # Debian's start scripts of all services read this file after they have set DAEMON_ARGS.

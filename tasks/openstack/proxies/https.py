@@ -26,11 +26,15 @@ from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.services.topology_values import CONSOLE_PATH, CONSOLE_PORT
 from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.topology import Topology, get_topology, local_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.files.templates import render
-from nornir_stack.tasks.system.keys.certificate_authority import certificate_names, read_secret_file, write_host_certificate
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.door import (
+    certificate_names,
+    packages,
+    read_secret_file,
+    render,
+    restart_if_stale,
+    write_host_certificate,
+    write_own_file,
+)
 
 _LIBRARY_CERTIFICATE = "/etc/nornir-stack/https/server.pem"  # with its key
 # The first site in the order of Apache answers for all names that no other site has.

@@ -14,10 +14,7 @@ from nornir_stack.tasks.openstack.security.certificates import (
 )
 from nornir_stack.tasks.openstack.services.topology_values import RABBITMQ_TLS_PORT, derive_password
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_secret
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import find_text, observe
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import find_text, observe, packages, service, write_own_file
 
 _FOLDER = "/etc/rabbitmq/conf.d"
 _CONFIG = f"{_FOLDER}/50-nornir-stack.conf"

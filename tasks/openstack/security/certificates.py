@@ -11,16 +11,17 @@ from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.services.topology_values import lasting_password
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password, cloud_secret, get_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.keys.certificate_authority import (
+from nornir_stack.tasks.system.door import (
     derive_authority,
+    find_text,
     is_own_authority,
+    packages,
     read_secret_file,
+    succeeds,
     write_authority,
     write_host_certificate,
+    write_own_file,
 )
-from nornir_stack.tasks.system.probes.present_state import find_text, succeeds
-from nornir_stack.tasks.system.software.packages import packages
 
 FOLDER = AUTHORITY.rpartition("/")[0]
 PROXY_CERTIFICATE, RABBITMQ_CERTIFICATE = f"{FOLDER}/internal.pem", f"{FOLDER}/rabbitmq.pem"  # each with its key

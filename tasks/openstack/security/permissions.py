@@ -7,7 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.door import observe
 from nornir_stack.text import format_diff
 
 DASHBOARD_SETTINGS = "/etc/openstack-dashboard/local_settings.py"

@@ -7,9 +7,7 @@ from nornir_stack.secret import describe_doubt, require_no_doubt
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.services.topology_values import derive_password
 from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.keys.master_secret import RECORD
-from nornir_stack.tasks.system.probes.present_state import has_file, read_text
+from nornir_stack.tasks.system.door import RECORD, has_file, read_text, write_own_file
 
 RESTORE_MARKER = "/var/lib/nornir-stack/site-restore"  # from site.restore, until the cloud is deployed again
 _FORMAT = StoredFormat("the record of the secret")

@@ -5,18 +5,13 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from nornir_stack import Node, Secret, command, read_script, sh
-from nornir_stack.tasks.ceph.parts.clients import install_client
+from nornir_stack.tasks.ceph.door import install_client
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
 from nornir_stack.tasks.openstack.services.glance import LOCATION_POLICY, LOCATION_RULES
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
-from nornir_stack.tasks.system.files.line_and_block import line
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.keys.master_secret import derive_lasting
-from nornir_stack.tasks.system.probes.present_state import has_file
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.unit_files import write_drop_in
+from nornir_stack.tasks.system.door import derive_lasting, has_file, line, restart_if_stale, write_drop_in, write_own_file
 
 _MEMCACHED_CONF = "/etc/memcached.conf"
 _TOKEN_KEYS, _CREDENTIAL_KEYS = "/etc/keystone/fernet-keys", "/etc/keystone/credential-keys"

@@ -10,7 +10,7 @@ from nornir_stack.tasks.openstack.services import cinder, neutron, nova
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, get_topology
-from nornir_stack.tasks.system.software.packages import download_packages, packages
+from nornir_stack.tasks.system.door import download_packages, packages
 
 
 def node_packages(task: Task) -> Result[None]:

@@ -18,10 +18,7 @@ from nornir_stack.tasks.openstack.service_setup.standby import follow_virtual_ip
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.services import one_uptime_check
+from nornir_stack.tasks.system.door import one_uptime_check, packages, restart_if_stale, write_own_file
 from nornir_stack.text import did_you_mean
 
 

@@ -2,8 +2,7 @@
 
 from nornir_stack import Node, read_script
 from nornir_stack.tasks.openstack.topology import Topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.systemd.unit_files import drop_in_path, write_drop_in
+from nornir_stack.tasks.system.door import drop_in_path, write_drop_in, write_own_file
 
 _PROGRAM = "/usr/local/sbin/while-address"
 _SCRIPT = read_script("while_address.sh")

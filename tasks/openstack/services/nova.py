@@ -1,7 +1,7 @@
 """Nova: instances, on the controller and on compute nodes, and their SPICE consoles."""
 
-from nornir_stack.tasks.ceph.parts.clients import CONFIG as CEPH_CONF
-from nornir_stack.tasks.ceph.settings import FULL
+from nornir_stack.tasks.ceph.door import CONFIG as CEPH_CONF
+from nornir_stack.tasks.ceph.door import FULL
 from nornir_stack.tasks.openstack.ceph import pools
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,

@@ -6,7 +6,7 @@ from typing import Literal
 
 from nornir_stack import Secret
 from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate
-from nornir_stack.tasks.system.keys.master_secret import derive, derive_lasting
+from nornir_stack.tasks.system.door import derive, derive_lasting
 
 MEMCACHED_PORT, RABBITMQ_TLS_PORT = 11211, 5671
 DATABASE_AUTHORITY = "/etc/nornir-stack/https/database-ca.pem"  # a copy of the CA of Galera's members

@@ -13,10 +13,7 @@ from nornir_stack.tasks.openstack.api.http_probe import probe_service
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import probe_url
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.selinux import file_context
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
+from nornir_stack.tasks.system.door import file_context, observe, restart_if_stale, write_own_file
 
 PROXY_CONF = "/etc/swift/proxy-server.conf"
 GROUP = ":swift"  # of the files with secrets. In Debian's package they belong to root, and all users can read them

@@ -34,7 +34,7 @@ from nornir_stack import (
 )
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.topology import STORAGE, address_of, get_topology
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.door import observe
 from nornir_stack.text import url_host
 
 SERVERS = {"account": 6202, "container": 6201, "object": 6200}

@@ -17,12 +17,17 @@ from nornir_stack.tasks.openstack.swift import proxy_config
 from nornir_stack.tasks.openstack.swift.proxy import GROUP, PROXY_CONF, write_proxy_config
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_rings, ring_status
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
-from nornir_stack.tasks.system.files.line_and_block import line
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import find_text, observe, read_text
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.services import one_uptime_check, service
+from nornir_stack.tasks.system.door import (
+    find_text,
+    line,
+    observe,
+    one_uptime_check,
+    packages,
+    read_text,
+    restart_if_stale,
+    service,
+    write_own_file,
+)
 
 _MOUNTED_DEVICES = read_script("list_devices.sh")
 # Auditors find damaged files. Replicators also remove the remains of deleted objects and containers, so one device needs them too.

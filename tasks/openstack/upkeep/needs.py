@@ -11,7 +11,7 @@ from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.upkeep.redundancy import HostParts, full_redundancy, redundant_machines
-from nornir_stack.tasks.system.upkeep import RoleState, Upkeep
+from nornir_stack.tasks.system.door import RoleState, Upkeep
 
 
 def has_no_substitute(host: Host, inventory: Inventory) -> bool:

@@ -19,7 +19,7 @@ from nornir_stack.tasks.openstack.swift.proxy import UNITS as PROXY_UNITS
 from nornir_stack.tasks.openstack.swift.proxy_config import get_filter
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.topology import CONTROLLER, Topology, cloud_secret, get_topology
-from nornir_stack.tasks.system.systemd.services import restart_unit
+from nornir_stack.tasks.system.door import restart_unit
 
 
 def check_secret_change(run: Run, old_secret: Secret | None) -> set[str]:

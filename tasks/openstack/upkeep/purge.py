@@ -7,7 +7,7 @@ from typing import Any
 from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, Survey, UsageError, bind, hosts, sh
-from nornir_stack.tasks.galera.setup.accounts import quote_identifier
+from nornir_stack.tasks.galera.door import quote_identifier
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Purge

@@ -8,12 +8,9 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, Result, Selector, Survey, UsageError, hosts
-from nornir_stack.tasks.ceph.parts.health import is_full, osd_problems
-from nornir_stack.tasks.ceph.parts.state import read_state
-from nornir_stack.tasks.ceph.settings import count_copies
-from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
-from nornir_stack.tasks.loadbalancer.keepalived import virtual_ip_status
+from nornir_stack.tasks.ceph.door import count_copies, is_full, osd_problems, read_state
+from nornir_stack.tasks.galera.door import member_status
+from nornir_stack.tasks.loadbalancer.door import backend_status, virtual_ip_status
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
@@ -37,8 +34,8 @@ from nornir_stack.tasks.openstack.topology import (
 )
 from nornir_stack.tasks.openstack.upkeep.cloud_parts import Part, part_problems
 from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
-from nornir_stack.tasks.system.systemd.services import list_running
-from nornir_stack.tasks.vm.settings import machine_of
+from nornir_stack.tasks.system.door import list_running
+from nornir_stack.tasks.vm.door import machine_of
 from nornir_stack.text import join_words
 
 VIRTUAL_IPS, APIS, DATABASE, MESSAGES = "virtual IPs", "APIs", "database", "messages"

@@ -43,7 +43,7 @@ from nornir_stack.tasks.openstack.verification.suites import (
     select_tests,
     selection_remedy,
 )
-from nornir_stack.tasks.system.keys.certificate_authority import authority_certificate
+from nornir_stack.tasks.system.door import authority_certificate
 
 _MORE_MEMORY = 64  # MiB, of the flavor to which tests resize
 _UPLOADING_TESTS = re.compile(r"\.test_(minimum_basic|instances_with_cinder_volumes)\.")

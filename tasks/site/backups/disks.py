@@ -5,10 +5,10 @@ from collections.abc import Mapping, Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
-from nornir_stack.tasks.openstack.backups.resources import POOLS
+from nornir_stack.tasks.openstack.door import POOLS
 from nornir_stack.tasks.site.backups.catalog import DISK, Identity
 from nornir_stack.tasks.site.backups.store import run_restic
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.door import observe
 
 SNAPSHOT = "nornir-stack-backup"
 _LIST = read_script("list_disks.sh")

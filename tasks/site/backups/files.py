@@ -10,14 +10,12 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
-from nornir_stack.tasks.galera.backups.catalog import FOLDER as GALERA_FOLDER
-from nornir_stack.tasks.galera.backups.embedded import manifest_problem
-from nornir_stack.tasks.openstack.backups.restore import require_saved_driver
-from nornir_stack.tasks.openstack.backups.saved_files import service_files
+from nornir_stack.tasks.galera.door import FOLDER as GALERA_FOLDER
+from nornir_stack.tasks.galera.door import manifest_problem
+from nornir_stack.tasks.openstack.door import require_saved_driver, service_files
 from nornir_stack.tasks.site.backups.catalog import DATABASES, FILES, SYSTEM, Identity
 from nornir_stack.tasks.site.backups.store import read_stored_file, run_restic
-from nornir_stack.tasks.system.probes.present_state import has_file
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import has_file, packages
 
 WORK = "/var/lib/nornir-stack/site-backup"
 DATABASE_FOLDER = f"{WORK}/databases"

@@ -6,14 +6,11 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
-from nornir_stack.tasks.openstack.security.secret_record import RESTORE_MARKER
-from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
-from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, parse_record
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.keys.master_secret import RECORD
-from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
+from nornir_stack.tasks.galera.door import Galera
+from nornir_stack.tasks.openstack.door import CLOUD_DB, COMPUTE_ID, RESTORE_MARKER
+from nornir_stack.tasks.storage.door import LAST_BACKUP, parse_record
+from nornir_stack.tasks.system.door import RECORD, write_own_file
+from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 from nornir_stack.text import parse_lists
 
 BEGUN, HAS_FILES, HAS_DATABASES = "begun", "files", "databases"

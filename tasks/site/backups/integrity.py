@@ -10,7 +10,7 @@ from nornir_stack.tasks.site.backups.catalog import DATABASES, MANIFEST, SEAL, B
 from nornir_stack.tasks.site.backups.files import database_backup_problem
 from nornir_stack.tasks.site.backups.host_state import HostState
 from nornir_stack.tasks.site.backups.store import Store, read_manifest, read_part
-from nornir_stack.tasks.system.systemd.transient_unit import DAY_SECONDS
+from nornir_stack.tasks.system.door import DAY_SECONDS
 from nornir_stack.text import join_words
 
 

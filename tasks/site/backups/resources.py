@@ -3,7 +3,7 @@
 from collections.abc import Collection, Sequence
 from typing import Literal
 
-from nornir_stack.tasks.openstack.backups.resources import CloudContents, Resource
+from nornir_stack.tasks.openstack.door import CloudContents, Resource
 from nornir_stack.text import did_you_mean
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from nornir_stack.tasks.openstack.backups.resources import Resource
+from nornir_stack.tasks.openstack.door import Resource
 from nornir_stack.tasks.site.backups.catalog import SYSTEM, Manifest
 from nornir_stack.tasks.site.backups.host_state import HostState
 from nornir_stack.tasks.site.backups.resources import lost_resources, unknown_disks

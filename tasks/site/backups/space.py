@@ -7,7 +7,7 @@ from collections.abc import Collection
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run
-from nornir_stack.tasks.openstack.backups.resources import POOLS
+from nornir_stack.tasks.openstack.door import POOLS
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import Store, get_store, read_from, store_contents
 from nornir_stack.text import format_size

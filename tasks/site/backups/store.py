@@ -25,15 +25,12 @@ from nornir_stack import (
     read_script,
     sh,
 )
-from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB, cloud_settings
-from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, cloud_secret
+from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_CEPH, CLOUD_DB, OPENSTACK_HOSTS, cloud_secret, cloud_settings
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, StoreContents, parse_backups, parse_manifest
 from nornir_stack.tasks.site.settings import BackupSettings
-from nornir_stack.tasks.storage.backups.bucket import BackupBucket
-from nornir_stack.tasks.system.keys.master_secret import derive_lasting
-from nornir_stack.tasks.system.systemd.transient_unit import DAY_SECONDS
-from nornir_stack.tasks.vm.settings import VMS
+from nornir_stack.tasks.storage.door import BackupBucket
+from nornir_stack.tasks.system.door import DAY_SECONDS, derive_lasting
+from nornir_stack.tasks.vm.door import VMS
 
 SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB
 SSH_FOLDER = "/etc/nornir-stack/backup"

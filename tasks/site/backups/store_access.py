@@ -10,15 +10,11 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Secret, Selector, bind, hosts, sh
-from nornir_stack.tasks.galera.backups.observe import product_blockers
-from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
-from nornir_stack.tasks.openstack.topology import address_of, cloud_password
+from nornir_stack.tasks.galera.door import product_blockers
+from nornir_stack.tasks.openstack.door import OPENSTACK_HOSTS, address_of, cloud_password
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import READ_CONTENTS, SSH_CONFIG, SSH_FOLDER, get_store, read_from
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.keys.derived_ssh_keys import derive_public_key, write_private_key
-from nornir_stack.tasks.system.probes.present_state import succeeds
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import derive_public_key, packages, succeeds, write_own_file, write_private_key
 
 USER = "cloud-backup"
 _HOME = "/var/lib/cloud-backup"

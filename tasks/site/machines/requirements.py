@@ -8,12 +8,10 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Selector, Survey, settings_of
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
-from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK, get_topology
+from nornir_stack.tasks.networking.door import UplinkSettings
+from nornir_stack.tasks.openstack.door import CLOUD_CEPH, COMPUTE, NETWORK, get_topology
 from nornir_stack.tasks.site.machines.space import read_space, space_blockers, space_warnings
-from nornir_stack.tasks.vm.hypervisor.hardware import check_hardware
-from nornir_stack.tasks.vm.hypervisor.network_check import check_networks
-from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS
+from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, check_hardware, check_networks
 
 
 def check_machines(run: Run) -> list[str]:

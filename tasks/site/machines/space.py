@@ -6,9 +6,8 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, settings_of, sh
-from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT
-from nornir_stack.tasks.ceph.settings import CEPH, SMALLEST_OSD, Ceph
-from nornir_stack.tasks.vm.disks.planned_files import PlannedFile, plan_disk_files
+from nornir_stack.tasks.ceph.door import CEPH, FREE_PERCENT, SMALLEST_OSD, Ceph
+from nornir_stack.tasks.vm.door import PlannedFile, plan_disk_files
 from nornir_stack.text import format_size
 
 _READ = read_script("read_space.sh")

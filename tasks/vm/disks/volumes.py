@@ -10,7 +10,7 @@ from xml.etree import ElementTree as ET
 
 from nornir_stack import LibvirtClient, Node, RefusedError
 from nornir_stack.settings import Size
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.door import observe
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths, read_domain_xml
 

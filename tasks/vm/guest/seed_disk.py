@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Interface, IPv6Interface
 
 from nornir_stack import Secret, read_script
-from nornir_stack.tasks.system.files.templates import format_yaml
+from nornir_stack.tasks.system.door import format_yaml
 from nornir_stack.tasks.vm.guest.fat12 import fat12_image
 
 UNIT = "nornir-stack-seed.service"

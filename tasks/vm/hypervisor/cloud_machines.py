@@ -1,9 +1,8 @@
 """Prepare the machines of a cloud: their bridges, their VMs and their uplinks, in this order."""
 
 from nornir_stack import Check, Run, Survey, bind, hosts, settings_of
-from nornir_stack.tasks.networking.links import configure_links
-from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.networking.door import UplinkSettings, configure_links
+from nornir_stack.tasks.system.door import packages
 from nornir_stack.tasks.vm.deploy import deploy as deploy_vms
 from nornir_stack.tasks.vm.deploy_uplinks import deploy_uplinks, has_public_network, load_uplink_rules, release_bridges
 from nornir_stack.tasks.vm.hypervisor.hardware import check_hardware

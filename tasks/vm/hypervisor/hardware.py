@@ -6,8 +6,7 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Selector, Survey, bind, settings_of, sh
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.supported_systems import KVM
+from nornir_stack.tasks.system.door import KVM, observe
 from nornir_stack.tasks.vm.guest.specs import sizes_of
 from nornir_stack.tasks.vm.hypervisor.capacity import Reservation, check_capacity
 from nornir_stack.tasks.vm.hypervisor.kvm import KvmState, describe_kvm_problem, read_kvm

@@ -3,8 +3,7 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, sh
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import get_family, packages
 from nornir_stack.tasks.vm.networks import vms_of
 
 # Without recommended packages, libvirt has no DHCP server for its networks. `uplink_rules` needs nftables.

@@ -3,7 +3,7 @@
 from typing import Literal
 
 from nornir_stack import Node, read_script, sh
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.door import observe
 
 # `untried`: the machine has /dev/kvm, but QEMU or a kernel for the trial is missing.
 type KvmState = Literal["works", "untried", "broken", "missing"]

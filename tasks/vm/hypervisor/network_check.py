@@ -9,12 +9,13 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, bind, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.networking.planning.nic_check import nic_blockers
-from nornir_stack.tasks.networking.state.observe import NetworkState, read_network
-from nornir_stack.tasks.networking.uplink_settings import (
+from nornir_stack.tasks.networking.door import (
+    NetworkState,
     Uplink,
     UplinkSettings,
     list_wireless_nics,
+    nic_blockers,
+    read_network,
 )
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VirtualNetwork
 from nornir_stack.text import shorten_list

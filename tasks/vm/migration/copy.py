@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING
 from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, command, read_script, settings_of, sh
-from nornir_stack.tasks.system.keys.known_hosts import add_known_host
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack.tasks.system.door import add_known_host, observe
 from nornir_stack.tasks.vm.disks.volumes import refresh_pools, stream_copy
 from nornir_stack.tasks.vm.libvirt_xml.domain import host_key_of, migration_id_of, read_domain_xml, relocated_xml
 from nornir_stack.tasks.vm.lifecycle import read_domains, set_autostart, with_domain

@@ -10,7 +10,7 @@ from nornir.core.inventory import Host
 from nornir.core.task import Task
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, Survey, bind, hosts, sh
-from nornir_stack.tasks.system.probes.ssh import ssh_check
+from nornir_stack.tasks.system.door import ssh_check
 from nornir_stack.tasks.vm.disks.volumes import refresh_pools
 from nornir_stack.tasks.vm.libvirt_xml.domain import backing_chain, boot_files, disk_paths, host_key_of
 from nornir_stack.tasks.vm.lifecycle import DISK_LOCKS, check_not_paused, get_domain, read_domains

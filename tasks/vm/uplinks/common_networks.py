@@ -7,7 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Survey, settings_of
 from nornir_stack.inventory import addresses_of, networks_of
-from nornir_stack.tasks.networking.uplink_settings import UplinkSettings
+from nornir_stack.tasks.networking.door import UplinkSettings
 from nornir_stack.tasks.vm.hypervisor.network_check import find_neighbours
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings
 from nornir_stack.text import join_words

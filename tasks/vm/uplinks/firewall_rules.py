@@ -8,9 +8,8 @@ of its VMs, and instances do not reach other private networks.
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from nornir_stack.tasks.networking.state.observe import NetworkState, RouteState
-from nornir_stack.tasks.networking.uplink_settings import UplinkMode
-from nornir_stack.tasks.system.firewalls.deny_tables import (
+from nornir_stack.tasks.networking.door import NetworkState, RouteState, UplinkMode
+from nornir_stack.tasks.system.door import (
     PRIVATE_RANGES,
     format_chain,
     format_names,

@@ -8,7 +8,7 @@ that are not for a public network, and two policy rules let a marked request fin
 import re
 
 from nornir_stack import Command, sh
-from nornir_stack.tasks.networking.state.observe import NetworkState
+from nornir_stack.tasks.networking.door import NetworkState
 
 MARK = "0x6e617270"  # "narp" in ASCII. Only ARP requests get it
 # By priority. The first is for hosts that have moved the kernel's own rule for the table `local`, as those with VRFs do.

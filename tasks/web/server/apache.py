@@ -7,14 +7,18 @@ from typing import Any
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Secret, settings_of
-from nornir_stack.tasks.system.distributions import Family
-from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.files.templates import render
-from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale
-from nornir_stack.tasks.system.systemd.services import reload_service, service, service_status
+from nornir_stack.tasks.system.door import (
+    Family,
+    get_family,
+    hosts_file,
+    is_stale,
+    packages,
+    reload_service,
+    render,
+    service,
+    service_status,
+    write_own_file,
+)
 from nornir_stack.tasks.web.settings import Web
 
 _TEMPLATES = Path(__file__).with_name("templates")

@@ -3,8 +3,7 @@
 from collections.abc import Iterator
 
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
-lazy from nornir_stack.tasks.ceph.parts.health import cluster_problems, cluster_warnings
-lazy from nornir_stack.tasks.ceph.parts.state import CephState, read_state
+lazy from nornir_stack.tasks.ceph.door import CephState, cluster_problems, cluster_warnings, read_state
 
 _HAS_MONITOR = """\
 set -- /var/lib/ceph/mon/ceph-*

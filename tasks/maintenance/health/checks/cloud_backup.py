@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.tasks.maintenance.health.trends import DAY
-from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, LastBackup, parse_record
-from nornir_stack.tasks.system.keys.master_secret import RECORD
+from nornir_stack.tasks.storage.door import LAST_BACKUP, LastBackup, parse_record
+from nornir_stack.tasks.system.door import RECORD
 from nornir_stack.text import format_days
 
 _MAX_DAYS = 2  # one night without a backup has its own alert, from the job

@@ -5,7 +5,7 @@ from dataclasses import replace
 from nornir.core.inventory import Inventory
 
 from nornir_stack import UsageError, settings_of
-from nornir_stack.tasks.loadbalancer.settings import load_balancers
+from nornir_stack.tasks.loadbalancer.door import load_balancers
 from nornir_stack.tasks.openstack.declared.cloud_host import INSTANCES, cloud_settings
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.declared.nova_settings import Instance, InstanceSettings, NovaSettings

@@ -7,8 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
-from nornir_stack.tasks.ceph.parts.clients import install_client
-from nornir_stack.tasks.ceph.parts.identity import derive_key
+from nornir_stack.tasks.ceph.door import derive_key, install_client
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
@@ -21,13 +20,8 @@ from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
 from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.services.topology_values import CephStorage
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
-from nornir_stack.tasks.system.probes.present_state import read_text, succeeds
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.services import service
-from nornir_stack.tasks.vm.guest.specs import reserved_memory
-from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
-from nornir_stack.tasks.vm.settings import HypervisorSettings
+from nornir_stack.tasks.system.door import packages, read_text, restart_if_stale, service, succeeds
+from nornir_stack.tasks.vm.door import ASK_LIBVIRT, HypervisorSettings, reserved_memory
 
 # Nova counts a service as up for one minute after its last report (service_down_time).
 _SERVICES = """SELECT host, COALESCE(last_seen_up, created_at) > UTC_TIMESTAMP() - INTERVAL 60 SECOND FROM services

@@ -10,7 +10,7 @@ from nornir_stack.tasks.openstack.nova.nodes.node_rules import orphan_allocation
 from nornir_stack.tasks.openstack.nova.nodes.node_status import get_json, raise_for_status, read_compute_nodes
 from nornir_stack.tasks.openstack.services.neutron import OVN_HOST, OVN_METADATA_AGENT, OVS_AGENT
 from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK
-from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.door import service
 
 COMPUTE_UNITS = ("nova-compute.service", "openstack-nova-compute.service")  # Debian, Red Hat
 _TELEMETRY_UNITS = ("ceilometer-agent-compute.service", "openstack-ceilometer-compute.service")

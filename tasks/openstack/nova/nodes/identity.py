@@ -10,7 +10,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, Run, hosts
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, join_names
 from nornir_stack.tasks.openstack.services import nova
-from nornir_stack.tasks.system.software.packages import packages
+from nornir_stack.tasks.system.door import packages
 
 _PLACES = (nova.COMPUTE_ID, "/etc/nova/compute_id")  # Nova writes the first, and also reads the second
 

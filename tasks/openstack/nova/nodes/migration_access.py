@@ -11,13 +11,15 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.services.nova import MIGRATION_PORT
 from nornir_stack.tasks.openstack.topology import COMPUTE, address_of, get_topology
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.files.templates import render
-from nornir_stack.tasks.system.keys.derived_ssh_keys import write_private_key
-from nornir_stack.tasks.system.probes.present_state import has_file
-from nornir_stack.tasks.system.software.packages import packages
-from nornir_stack.tasks.system.systemd.restart_if_stale import restart_if_stale
-from nornir_stack.tasks.system.systemd.unit_files import write_unit_file
+from nornir_stack.tasks.system.door import (
+    has_file,
+    packages,
+    render,
+    restart_if_stale,
+    write_own_file,
+    write_private_key,
+    write_unit_file,
+)
 from nornir_stack.text import url_host
 
 UNIT = "nova-migration-sshd.service"

@@ -1,0 +1,6 @@
+"""The door of `maintenance`: other domains import from here, and from no other module of it.
+
+`site` uses this to learn whether a machine was stopped on purpose.
+"""
+
+lazy from nornir_stack.tasks.maintenance.outage.note import read_note

@@ -1,0 +1,8 @@
+"""The door of `web`: other domains import from here, and from no other module of it.
+
+`site` uses these to show the test page of a new database cluster.
+"""
+
+lazy from nornir_stack.tasks.web.deploy import WEB, deploy
+lazy from nornir_stack.tasks.web.page import last_page
+lazy from nornir_stack.tasks.web.server.apache import install_on_new_host
