@@ -2,7 +2,7 @@
 
     python -m benchmarks.far_site
 
-The site is a network namespace with an sshd, a scheduler and one worker. A process delays each IP packet between this namespace and that
+The site is a network namespace with the hosts, a scheduler and a worker. A process delays each IP packet between this namespace and that
 of the controller. The table has seconds: the median, and the minimum and the maximum in brackets.
 """
 

@@ -2,7 +2,7 @@
 
     python -m benchmarks.fleet [--hosts 100] [--parallel 20] [--repetitions 3] [--peers nornir_stack,ssh2,...] [--jobs 3,20,warm,...]
 
-The hosts are loopback addresses of one sshd, which the benchmark starts. Each peer is a program in `peers/`, in an environment of
+The hosts are loopback addresses, each with an sshd that the benchmark starts. Each peer is a program in `peers/`, in an environment of
 its own below ~/.cache. The peers run in turn, so that other load on this machine affects them equally. The table has the median of
 each figure, the minimum and the maximum in brackets, and the ratio to the best peer. A job that takes a peer more than ten seconds
 runs only once. stderr has each run, with the processor time of the client and of the hosts.

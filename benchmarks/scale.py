@@ -2,7 +2,7 @@
 
     python -m benchmarks.scale [HOSTS]
 
-The hosts that answer are loopback addresses of an sshd that the benchmark starts. The others drop each attempt to connect, as a host
+The hosts that answer are loopback addresses, each with its own sshd. The others drop each attempt to connect, as a host
 behind a firewall does. They cost the whole time limit of a login, 10 s. HOSTS is the sum of both, by default 1000.
 """
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 from nornir.core.inventory import ConnectionOptions
 
+from benchmarks.sshd import loopback_addresses, sshd
 from nornir_stack.chains.chain import Chain
 from nornir_stack.cli.main import main
 from nornir_stack.commands import sh
@@ -220,3 +221,12 @@ def test_a_vm_behind_its_hypervisor(lab: Lab, tmp_path: Path, capfd: pytest.Capt
     program = _ssh_program(str(known), jump_config(inner))
     words = [program, "-o", "BatchMode=yes", "-i", str(state / "id_ed25519"), "root@198.18.0.11", "uname -n"]
     assert subprocess.run(words, capture_output=True, check=True, text=True).stdout == "inner\n"
+
+
+def test_the_hosts_of_a_benchmark_have_their_own_locks(tmp_path, monkeypatch):
+    """A script replaces sshd, which this machine need not have. Each host takes the same lock, and keeps it."""
+    (tmp_path / "sshd").write_text("#!/bin/sh\nexec flock -Fn /run/lock/benchmark sh -c 'echo listening >&2; exec sleep 600'\n")
+    (tmp_path / "sshd").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    with sshd(tmp_path, loopback_addresses(3)):
+        assert [log.read_text() for log in tmp_path.glob("log *")] == ["listening\n"] * 3
