@@ -47,7 +47,7 @@ def open(path: str | Path = "inventory") -> Nornir:  # noqa: A001  `nr = nornir_
     """
     from nornir_stack.inventory import load  # noqa: PLC0415  imported on first use, as all names
     from nornir_stack.inventory.declared_secrets import hide_declared_secrets  # noqa: PLC0415  likewise
-    from nornir_stack.reports.kernel import display_inventories  # noqa: PLC0415  likewise
+    from nornir_stack.reports.is_notebook import display_inventories  # noqa: PLC0415  likewise
 
     display_inventories()
     nr = load(path).nornir()

@@ -10,7 +10,7 @@ from nornir_stack.errors import UsageError
 from nornir_stack.execution.chain_parts import ChainData, Check, Plan, Stage
 from nornir_stack.execution.executor import execute
 from nornir_stack.redaction.masking import escape_controls
-from nornir_stack.reports.kernel import notebook_shell
+from nornir_stack.reports.is_notebook import notebook_shell
 from nornir_stack.reports.report import Report
 from nornir_stack.results.events import Listener
 from nornir_stack.selection.selectors import Selector

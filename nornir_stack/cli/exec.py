@@ -24,7 +24,8 @@ from nornir_stack.results.report_data import HostReport
 from nornir_stack.results.task_result import Result
 from nornir_stack.rollback.apply import apply_with_rollback
 from nornir_stack.rollback.lockout_commands import can_stop_services, find_lockout_command
-from nornir_stack.selection.selectors import parse_selection, shell_hosts
+from nornir_stack.selection.limit_patterns import parse_selection
+from nornir_stack.selection.selectors import shell_hosts
 
 _LOCKED = 4
 

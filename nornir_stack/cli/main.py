@@ -17,6 +17,7 @@ lazy import importlib.metadata
 
 lazy import argcomplete
 
+from nornir_stack import exit_codes
 from nornir_stack.cli.options.parser import build
 from nornir_stack.cli.output import (
     escape_unencodable,
@@ -32,7 +33,6 @@ from nornir_stack.errors import InventoryError, NornirStackError, UsageError
 from nornir_stack.execution.signals import handled_signals
 from nornir_stack.redaction.masking import redact, redact_line
 
-_INTERRUPTED = 130
 _MODULES = {
     "check": "run.command",
     "explain": "run.explain",
@@ -86,7 +86,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 0
     if args.command is None:
         parser.print_help()
-        return 2
+        return exit_codes.WRONG_USAGE
     return run_command(args)
 
 
@@ -135,7 +135,7 @@ def report_error(error: BaseException) -> int:
         report = getattr(error, "report", None)  # of `Interrupted`, whose import would delay the end
         if report is None or not report.run:
             print_error("interrupted")
-        return _INTERRUPTED
+        return exit_codes.INTERRUPTED
     if isinstance(error, InventoryError):
         print_error(f"The inventory has errors:\n{error}")
     elif isinstance(error, NornirStackError):

@@ -8,6 +8,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+from nornir_stack import exit_codes
 from nornir_stack.errors import LockedError, UsageError
 lazy from nornir_stack.redaction.masking import redact
 
@@ -22,7 +23,9 @@ def print_error(message: str) -> None:
 
 def exit_code(error: BaseException) -> int:
     """Return the exit code of a command that ended with this error."""
-    return 4 if isinstance(error, LockedError) else 2 if isinstance(error, (UsageError, PermissionError)) else 1
+    if isinstance(error, LockedError):
+        return exit_codes.LOCKED
+    return exit_codes.WRONG_USAGE if isinstance(error, (UsageError, PermissionError)) else exit_codes.FAILED
 
 
 def print_line(text: str) -> None:

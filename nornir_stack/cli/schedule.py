@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from signal import SIGKILL, SIGTERM
 
+from nornir_stack import exit_codes
 from nornir_stack.cli.common import require_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.run.quiet import Outcome, program_path, run_once
@@ -47,7 +48,6 @@ _WAIT_SECONDS = 1800  # for the lock of another run
 _ABORT_SECONDS = 60
 _KILL_SECONDS = 60
 _STATUS = "status"  # the job that finds an outage
-_PENDING, _INTERRUPTED = 3, 130
 
 
 def command(args: Namespace) -> int:
@@ -166,7 +166,7 @@ def _show_changes(folder: Path, changes: FileChanges) -> int:
     if not changes.write and not changes.delete:
         print_line("There is nothing to change.")
         return 0
-    return _PENDING
+    return exit_codes.WARNINGS
 
 
 def _systemctl(*words: str) -> str:
@@ -280,7 +280,7 @@ def _run_steps(schedule: Schedule, job: Job, history: str) -> tuple[dict[str, Pr
             except KeyboardInterrupt:  # between two runs
                 if not expired.is_set():
                     raise
-                outcome = Outcome(Problems(), _INTERRUPTED)
+                outcome = Outcome(Problems(), exit_codes.INTERRUPTED)
             problems = outcome.problems
             if step.optional:
                 problems = found.get(step.chain, Problems())  # an earlier step may have checked with the same chain
@@ -290,7 +290,7 @@ def _run_steps(schedule: Schedule, job: Job, history: str) -> tuple[dict[str, Pr
                 text = f"The job was stopped, because it did not end within {format_duration(job.timeout)}."
                 problems = replace(problems, lines=(text, *problems.lines))
             found[step.chain] = problems
-            if expired.is_set() or outcome.exit_code == _INTERRUPTED:
+            if expired.is_set() or outcome.exit_code == exit_codes.INTERRUPTED:
                 return found, True
     return found, has_failed
 

@@ -23,7 +23,8 @@ from nornir_stack.execution.signals import SignalHandler, hide_traceback
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.results.events import Emitter, Listener
 from nornir_stack.results.report_data import unreached_hosts
-from nornir_stack.selection.selectors import Selector, parse_selection
+from nornir_stack.selection.limit_patterns import parse_selection
+from nornir_stack.selection.selectors import Selector
 from nornir_stack.selection.unfiltered import filter_of, unfiltered
 lazy from nornir_stack.execution.consent import Consent
 

@@ -1,4 +1,4 @@
-"""Run the tasks of a stage on one host, with retries, and report them."""
+"""Run the tasks of a stage on one host, and report them."""
 
 import sysconfig
 import time
@@ -28,14 +28,14 @@ from nornir_stack.errors import (
 )
 from nornir_stack.execution.chain_parts import BoundTask, ChainData, Stage
 from nornir_stack.execution.placement import THIS_MACHINE, Placement
+from nornir_stack.execution.retries import can_retry, merge_attempts, pause_after
 from nornir_stack.node.transfer_progress import ON_PROGRESS
 from nornir_stack.redaction.masking import redact
 from nornir_stack.results.events import Emitter
-from nornir_stack.results.report_data import Attempt, HostReport, TaskReport
+from nornir_stack.results.report_data import HostReport, TaskReport
 from nornir_stack.results.status import Status, worst_status
 from nornir_stack.results.task_result import Result, function_name
 
-_MAX_PAUSE = 8.0
 _ONLY_CHAINS_INCLUDE = "A task cannot run a chain or a stage. Write a chain function, and call run.include()."
 
 
@@ -60,7 +60,7 @@ class HostProgress:
             report = task_report(current.name, None, failure, changes)
             since, function = self.started, function_name(current.function)
             report = replace(report, started=since, duration=time.time() - since, function=function)
-            tasks.append(_merge_attempts(report, self.earlier_attempts))
+            tasks.append(merge_attempts(report, self.earlier_attempts))
         elif failure is not None and not tasks:
             return HostReport(self.host, status_of(failure, ()), format_error(failure))
         status = worst_status([task.status for task in tasks]) if tasks else Status.OK  # a stage can have only checks
@@ -112,10 +112,10 @@ class HostTasks:
                 duration=report.duration,
             )
             ended = self.state.stop if self.stoppable else self.state.aborted
-            if not again or number == self.retries or ended.wait(min(2.0**number, _MAX_PAUSE)):
+            if not again or number == self.retries or ended.wait(pause_after(number)):
                 break
             log.change_log, log.earlier_attempts = None, (*log.earlier_attempts, report)
-        return _merge_attempts(report, log.earlier_attempts)
+        return merge_attempts(report, log.earlier_attempts)
 
     def _run_once(self, task: Task, bound: BoundTask) -> tuple[TaskReport, bool]:
         """Run a task once. Return its report, and whether it may be repeated."""
@@ -139,26 +139,10 @@ class HostTasks:
         notes = tuple(change_log_of(calls[0]).notes) if calls else ()
         report = replace(task_report(bound.name, result, error, changes), notes=notes)
         function, duration = function_name(bound.function), time.perf_counter() - clock
-        return replace(report, function=function, started=started, duration=duration), _can_retry(error, changes)
+        return replace(report, function=function, started=started, duration=duration), can_retry(error, changes)
 
     def _change_listener(self, host: str, bound: BoundTask) -> Callable[[Change], None]:
         return lambda change: self.emit("change", self.path, host, task=bound.name, description=change.description)
-
-
-def _merge_attempts(last: TaskReport, earlier: tuple[TaskReport, ...]) -> TaskReport:
-    """Return the report of the last attempt, with the changes of all attempts."""
-    changed = last.changed or any(report.changed for report in earlier)
-    return replace(
-        last,
-        status=Status.CHANGED if changed and last.status is Status.OK else last.status,
-        changed=changed,
-        diff="\n".join(filter(None, [*(report.diff for report in earlier), last.diff])),
-        changes=tuple(change for report in (*earlier, last) for change in report.changes),
-        failed_changes=sum((report.failed_changes for report in (*earlier, last)), ()),
-        undone_changes=sum((report.undone_changes for report in (*earlier, last)), ()),
-        diff_lengths=tuple(length for report in (*earlier, last) for length in report.diff_lengths),
-        attempts=tuple(Attempt(one.status, one.error, one.started, one.duration) for one in (*earlier, last)),
-    )
 
 
 def _call(task: Task, call: Callable[..., object], bound: BoundTask) -> tuple[NornirResult | None, BaseException | None]:
@@ -322,12 +306,6 @@ def _is_library(filename: str) -> bool:
 def remedy_of(error: BaseException) -> str:
     """Return the chain that solves an error, or an empty text."""
     return error.run if isinstance(error, RefusedError) else ""
-
-
-def _can_retry(error: BaseException | None, changes: tuple[Change, ...]) -> bool:
-    if error is None or isinstance(error, (RefusedError, UsageError, DryRunUnknownError, CancelledError)):
-        return False
-    return all(change.idempotent for change in changes)
 
 
 def downgrade_dry_run_failures(report: HostReport, *, pending: bool, has_own: bool = False) -> HostReport:

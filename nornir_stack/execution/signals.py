@@ -7,11 +7,10 @@ import threading
 from types import FrameType, TracebackType
 from typing import Any
 
+from nornir_stack import exit_codes
 lazy from nornir_stack.changes.run_state import RunState
 lazy from nornir_stack.reports.report import Interrupted
 lazy from nornir_stack.results.events import Emitter
-
-_EXIT_CODE = 130  # as shells report SIGINT
 
 
 def handled_signals() -> tuple[signal.Signals, ...]:
@@ -45,7 +44,7 @@ def _end_script(kind: type[BaseException], error: BaseException, trace: Tracebac
             text = f"nr.run was interrupted. Its task had succeeded on {count}."
     print(text, file=sys.stderr)  # noqa: T201
     if not (hasattr(sys, "ps1") or sys.flags.inspect):  # an interactive Python continues
-        raise SystemExit(_EXIT_CODE)
+        raise SystemExit(exit_codes.INTERRUPTED)
 
 
 class SignalHandler:

@@ -12,7 +12,7 @@ from nornir_stack import validation as schema
 from nornir_stack.connections.passwords import StackHost, plain_passwords
 from nornir_stack.connections.routes import RoutedDefaults
 from nornir_stack.inventory.connection_options import convert_extras, option_problems
-from nornir_stack.inventory.limits import MAX_DEPTH, MAX_INHERITED_GROUPS, find_overgrown_group
+from nornir_stack.inventory.maximum_sizes import MAX_DEPTH, MAX_INHERITED_GROUPS, find_overgrown_group
 from nornir_stack.inventory.spelling import similar_files
 from nornir_stack.inventory.yaml_source import Problem, Source, read_source
 from nornir_stack.redaction.spellings import MIN_LENGTH

@@ -16,7 +16,7 @@ from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 from ruamel.yaml.resolver import VersionedResolver
 
 from nornir_stack.errors import LaterFormatError, SecretError
-from nornir_stack.inventory import limits, spelling
+from nornir_stack.inventory import maximum_sizes, spelling
 from nornir_stack.inventory.yaml_numbers import register_written_numbers
 from nornir_stack.redaction.masking import MASK, is_secret_key
 from nornir_stack.secret import Secret
@@ -120,7 +120,7 @@ def read_source(path: Path, is_foreign: Callable[[DataPath], bool] = lambda _: F
 
 def _describe_error(error: Exception, text: str) -> tuple[int, str]:
     match error:
-        case limits.LimitError():
+        case maximum_sizes.LimitError():
             return error.problem_mark.line + 1, error.problem
         case UnicodeError():
             return 0, "the file is not UTF-8 text. Save it as UTF-8, not as UTF-16, Unicode or ANSI."
@@ -132,9 +132,11 @@ def _describe_error(error: Exception, text: str) -> tuple[int, str]:
 
 def _read_text(path: Path) -> str:
     with path.open(encoding="utf-8-sig") as file:
-        text = file.read(limits.MAX_FILE_BYTES + 1)
-    if len(text) > limits.MAX_FILE_BYTES:
-        raise ValueError(f"it is larger than {format_size(limits.MAX_FILE_BYTES)}. Keep large data in files of their own.")
+        text = file.read(maximum_sizes.MAX_FILE_BYTES + 1)
+    if len(text) > maximum_sizes.MAX_FILE_BYTES:
+        raise ValueError(
+            f"it is larger than {format_size(maximum_sizes.MAX_FILE_BYTES)}. Keep large data in files of their own."
+        )
     if "\0" in text:  # UTF-16 without a byte order mark
         raise UnicodeError
     return text
@@ -154,13 +156,13 @@ def _compose(text: str) -> Node | None:
     """
     if "%YAML" not in text:
         try:
-            limits.check_yaml(_fast_parser(), text)
+            maximum_sizes.check_yaml(_fast_parser(), text)
             return cast("Node | None", _fast_parser().compose(text))
-        except limits.LimitError:
+        except maximum_sizes.LimitError:
             raise
         except YAMLError:
             pass
-    limits.check_yaml(YAML(typ="safe", pure=True), text)
+    maximum_sizes.check_yaml(YAML(typ="safe", pure=True), text)
     parser = YAML(typ="safe", pure=True)
     parser.composer.warn_double_anchors = False  # they are valid, and the warning prints their lines, which may have a password
     return cast("Node | None", parser.compose(text))

@@ -20,7 +20,7 @@ from nornir_stack.reports.headline import advice, answer_of, headline, short_sum
 from nornir_stack.reports.summary import summary_line
 from nornir_stack.reports.terminal import count_changes, format_start_time, sections
 from nornir_stack.reports.timeline import build_timeline
-from nornir_stack.reports.values import answer_table, cell_style, final_values, rows_by_field, split_table, value_fields
+from nornir_stack.reports.value_tables import answer_table, cell_style, final_values, rows_by_field, split_table, value_fields
 from nornir_stack.results.plain_data import to_plain_data
 from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 from nornir_stack.results.status import Status

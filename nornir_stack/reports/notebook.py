@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from nornir_stack.reports.html import render_fragment
-from nornir_stack.reports.kernel import note_shown
+from nornir_stack.reports.is_notebook import note_shown
 from nornir_stack.reports.partial import PartialReport
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.reports.summary import plain_summary_line

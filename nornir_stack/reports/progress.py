@@ -13,7 +13,7 @@ from rich.table import Column
 from rich.text import Text
 
 from nornir_stack.reports.formatting import ABORTING, count_hosts, escape_unencodable, format_transfer, stage_status
-from nornir_stack.reports.kernel import notebook_shell
+from nornir_stack.reports.is_notebook import notebook_shell
 from nornir_stack.reports.tree import Tree
 from nornir_stack.results.events import Event, Listener
 from nornir_stack.results.status import Status

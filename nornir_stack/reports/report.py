@@ -19,7 +19,7 @@ from nornir_stack.results.plain_data import import_pandas
 from nornir_stack.results.report_data import REPORT_VERSION, ReportData, TaskReport
 from nornir_stack.stored_formats import StoredFormat
 lazy from nornir_stack.reports.html import render_fragment
-lazy from nornir_stack.reports.kernel import is_shown
+lazy from nornir_stack.reports.is_notebook import is_shown
 lazy from nornir_stack.reports.terminal import report_text, write_report
 
 if TYPE_CHECKING:  # pandas is optional

@@ -10,7 +10,7 @@ from nornir_stack.results.report_data import ReportData, StageReport, unreached_
 from nornir_stack.results.status import Status
 from nornir_stack.text import advised_chain, format_duration, shorten_list
 lazy from nornir_stack.reports.grouped_changes import group_changes
-lazy from nornir_stack.reports.values import answer_table, cell_style, final_values
+lazy from nornir_stack.reports.value_tables import answer_table, cell_style, final_values
 
 _MOST_CAUSES = 4
 _ADDRESS = re.compile(r"^\S+:\d+: ")  # with which the error of a connection begins

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 from nornir_stack.errors import ConnectReason, RefusedError
 from nornir_stack.results.plain_data import import_pandas, to_plain_data
 lazy from nornir_stack.reports.html import render_survey
-lazy from nornir_stack.reports.values import short_text
+lazy from nornir_stack.reports.value_tables import short_text
 
 if TYPE_CHECKING:  # pandas is optional
     from pandas import DataFrame

@@ -13,7 +13,7 @@ from nornir_stack.reports.grouped_changes import plan_lines
 from nornir_stack.reports.headline import advice
 from nornir_stack.reports.summary import summary_line, summary_lines
 from nornir_stack.reports.tree import tree_lines
-from nornir_stack.reports.values import value_rows
+from nornir_stack.reports.value_tables import value_rows
 from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport, unreached_hosts
 from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration, format_time

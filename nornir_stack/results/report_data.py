@@ -11,6 +11,7 @@ from typing import Any, cast
 
 from pydantic_core import to_jsonable_python
 
+from nornir_stack import exit_codes
 from nornir_stack.errors import UsageError
 from nornir_stack.redaction.masking import redact_fields
 from nornir_stack.results.plain_data import to_plain_data
@@ -254,11 +255,11 @@ class ReportData:
     def exit_code(self) -> int:
         """0: success. 1: something failed. 3: warnings, or a dry run with pending changes. 130: interrupted."""
         if self.interrupted:
-            return 130
+            return exit_codes.INTERRUPTED
         if not self.ok:
-            return 1
+            return exit_codes.FAILED
         pending = self.dry_run and (self.changed or any(s.status is Status.UNKNOWN for s in self.stages))
-        return 3 if pending or any(stage.warnings for stage in self.stages) else 0
+        return exit_codes.WARNINGS if pending or any(stage.warnings for stage in self.stages) else 0
 
     def to_json(self, *, indent: int | None = 1) -> str:
         """Write the report as JSON, without secrets and with values as plain data. `indent=None` is one line, and much faster."""

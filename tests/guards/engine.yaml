@@ -74,7 +74,11 @@ dangerous:
   nornir_stack/execution/host_tasks.py:
     danger: Repeats a task that has failed, and hides the failures of a dry run.
     tests: [tests/unit/execution/test_host_tasks.py, tests/unit/execution/test_safety_rules.py, tests/unit/chains/test_chain.py]
-    rules: [HostTasks.run, HostTasks._run_with_retries, _can_retry, downgrade_dry_run_failures]
+    rules: [HostTasks.run, HostTasks._run_with_retries, downgrade_dry_run_failures]
+  nornir_stack/execution/retries.py:
+    danger: Decides whether a task that has changed a host runs again.
+    tests: [tests/unit/execution/test_host_tasks.py, tests/unit/execution/test_safety_rules.py, tests/unit/chains/test_chain.py]
+    rules: [can_retry]
   nornir_stack/execution/chain_run.py:
     danger: Decides whether a chain goes on to the next step.
     tests: &chain_tests

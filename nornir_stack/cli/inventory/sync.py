@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from nornir_stack import exit_codes
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import print_line
 lazy from nornir_stack.execution.host_runner import survey
@@ -10,8 +11,6 @@ lazy from nornir_stack.inventory.writer import format_yaml
 lazy from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 lazy from nornir_stack.tasks.openstack.nova.instances.declared import declared_instances
 lazy from nornir_stack.tasks.openstack.nova.undeclared_instances import CloudInstance, InstanceDrift, compare_instances
-
-_DIFFERENCES = 3
 
 
 def show_drift(folder: str) -> int:
@@ -27,7 +26,7 @@ def show_drift(folder: str) -> int:
     found.require_all()
     lines = [line for drift in found.values() for line in format_drift(drift)]
     print_line("\n".join(lines or [f"The cloud has all declared instances ({declared}), and no others."]))
-    return _DIFFERENCES if lines else 0
+    return exit_codes.WARNINGS if lines else 0
 
 
 def format_drift(drift: InstanceDrift) -> Iterator[str]:

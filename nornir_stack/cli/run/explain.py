@@ -19,7 +19,8 @@ from nornir_stack.cli.run.help_text import help_text
 from nornir_stack.cli.run.named_chain import build_chain, check_limit
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.chain_parts import ChainData, Check, Plan, Stage
-from nornir_stack.selection.selectors import Selector, parse_selection
+from nornir_stack.selection.limit_patterns import parse_selection
+from nornir_stack.selection.selectors import Selector
 
 
 def command(args: Namespace) -> int:

@@ -7,7 +7,8 @@ from nornir_stack.errors import UsageError
 lazy from nornir_stack.chains.chain import Chain
 lazy from nornir_stack.execution.chain_parts import Stage, bind
 lazy from nornir_stack.execution.executor import selected_hosts
-lazy from nornir_stack.selection.selectors import all_hosts, parse_selection
+lazy from nornir_stack.selection.limit_patterns import parse_selection
+lazy from nornir_stack.selection.selectors import all_hosts
 
 
 def build_chain(entry: Entry, given: dict[str, object], limit: str | None, nr: Nornir) -> Chain:

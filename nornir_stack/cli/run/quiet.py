@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from nornir_stack import exit_codes
 from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.output import exit_code
 from nornir_stack.cli.parameters import arguments
@@ -27,8 +28,6 @@ from nornir_stack.results.status import Status
 from nornir_stack.text import advised_chain
 lazy from nornir_stack.inventory import load
 
-_WARNINGS = 3  # the exit code
-
 
 class Outcome(NamedTuple):
     """The problems of a chain, the exit code of its run, and whether a host did not answer it."""
@@ -40,7 +39,7 @@ class Outcome(NamedTuple):
     @property
     def has_failed(self) -> bool:
         """Whether work was not done. Warnings and pending changes are results, unless a host is missing from them."""
-        return self.missed_a_host if self.exit_code == _WARNINGS else self.exit_code != 0
+        return self.missed_a_host if self.exit_code == exit_codes.WARNINGS else self.exit_code != 0
 
 
 def run_quietly(args: Namespace) -> int:

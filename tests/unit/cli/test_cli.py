@@ -27,7 +27,7 @@ from nornir_stack.inventory import load
 from nornir_stack.lab import Lab
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.results.status import Status
-from nornir_stack.selection.selectors import parse_selection
+from nornir_stack.selection.limit_patterns import parse_selection
 from tests import ROOT
 from tests.unit.shells import until
 

@@ -19,9 +19,9 @@ from nornir_stack.arguments import check_texts
 from nornir_stack.connections.local import LocalPlugin
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.inventory import load
-from nornir_stack.inventory.limits import MAX_DEPTH
+from nornir_stack.inventory.maximum_sizes import MAX_DEPTH
 from nornir_stack.inventory.show import host_rows, own_data
-from nornir_stack.selection.selectors import parse_selection
+from nornir_stack.selection.limit_patterns import parse_selection
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.config.values import format_values

@@ -7,7 +7,7 @@ from nornir_stack.cli.main import main
 from nornir_stack.connections.libvirt import jump_config
 from nornir_stack.connections.routes import jump_hosts_of
 from nornir_stack.execution.dask.messages import _reduce_trimmed
-from nornir_stack.selection.selectors import parse_selection
+from nornir_stack.selection.limit_patterns import parse_selection
 
 HOSTS = """\
 gate: {hostname: 192.0.2.1, data: {jump_host: gate}}

@@ -158,7 +158,7 @@ def test_a_host_that_was_not_reached_has_no_cross() -> None:
 
 def test_a_notebook_shows_the_hosts_of_a_filtered_inventory(monkeypatch: pytest.MonkeyPatch) -> None:
     formatter = DisplayFormatter()
-    monkeypatch.setattr("nornir_stack.reports.kernel.notebook_shell", lambda: SimpleNamespace(display_formatter=formatter))
+    monkeypatch.setattr("nornir_stack.reports.is_notebook.notebook_shell", lambda: SimpleNamespace(display_formatter=formatter))
     shown, _ = formatter.format(nornir_stack.open(ROOT / "inventory").filter(name="db1"))
     assert text_of(shown["text/html"]).startswith("host address roles db1 10.77.20.11 db")
     assert "db2" not in shown["text/html"]
