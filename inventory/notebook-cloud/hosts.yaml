@@ -1,5 +1,5 @@
 # The layout of the operators' notebook: three VMs run the services, volumes are on LVM, and instances have local disks.
-# It can get more compute nodes, but no more controllers (docs/how-to/notebook-cloud.md). For a cloud that may grow, use
+# It can get more compute nodes, but not a second controller (docs/how-to/notebook-cloud.md). For a cloud that may grow, use
 # `nornir-stack init DIR --cloud`.
 
 host1: # the machine, under its own host name

@@ -1,4 +1,4 @@
-"""The host of the role cloud, which stands for the API, and the roles that depend on it."""
+"""The host of the role cloud, which represents the API, and the roles that depend on it."""
 
 from collections.abc import Collection
 
