@@ -6,6 +6,6 @@ The hosts with the role `ceph`, which `CEPH` selects, each run a monitor, a mana
     ceph.status().run(nr, dry_run=True)
 """
 
-import lazy_loader
+from nornir_stack.faces import attach_face
 
-__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)
+__getattr__, __dir__, __all__ = attach_face(__name__, __file__)

@@ -7,6 +7,6 @@ The members are the hosts with the role `db`, which `DB` selects. `Galera` has t
     members = nornir_stack.survey(nr, galera.member_status, galera.DB)
 """
 
-import lazy_loader
+from nornir_stack.faces import attach_face
 
-__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)
+__getattr__, __dir__, __all__ = attach_face(__name__, __file__)

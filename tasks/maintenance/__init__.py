@@ -6,6 +6,6 @@ The commands work on hosts of any role. `Care` has the settings.
     maintenance.patch().run(nr, dry_run=True)
 """
 
-import lazy_loader
+from nornir_stack.faces import attach_face
 
-__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)
+__getattr__, __dir__, __all__ = attach_face(__name__, __file__)

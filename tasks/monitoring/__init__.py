@@ -5,6 +5,6 @@
     monitoring.deploy().run(nr, dry_run=True)
 """
 
-import lazy_loader
+from nornir_stack.faces import attach_face
 
-__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)
+__getattr__, __dir__, __all__ = attach_face(__name__, __file__)

@@ -5,6 +5,6 @@ The tasks work on hosts of any role, and your own tasks can use them as steps. `
     nr.run(system.packages, present=["htop"])
 """
 
-import lazy_loader
+from nornir_stack.faces import attach_face
 
-__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)
+__getattr__, __dir__, __all__ = attach_face(__name__, __file__)

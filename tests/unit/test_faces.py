@@ -87,6 +87,18 @@ def test_a_command_survives_the_import_of_its_module() -> None:
     assert run_python("-c", code) == "FunctionChain\n"
 
 
+def test_a_command_survives_a_lazy_import_of_its_module() -> None:
+    """The doors have such imports. Python would then take the name of the command for that of its module."""
+    code = """
+from nornir_stack import tasks
+from nornir_stack.cli.registry import entries
+for entry in entries():
+    exec(f"lazy from {getattr(tasks, entry.domain).__name__}.{entry.name.partition('.')[2]} import unused")
+print({type(getattr(getattr(tasks, entry.domain), entry.name.partition(".")[2])).__name__ for entry in entries()})
+"""
+    assert run_python("-c", code) == "{'function'}\n"
+
+
 def test_names_are_known_without_their_modules() -> None:
     """Tab and the completion of the shell are fast, because they import only the faces."""
     code = """

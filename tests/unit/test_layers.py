@@ -25,7 +25,7 @@ ORDER = """
     connections.libvirt  connections.mongodb  connections.mysql  connections.netmiko  connections.openstack
     connections.port_probe  connections.tempest  connections.client
     node  arguments  results  rollback  connections  changes  remote_files  settings  validation  selection  commands
-    entry_points  paths  caching  signatures  stored_formats  text  values  secret  errors  redaction  quick_exit  exit_codes
+    entry_points  paths  caching  signatures  stored_formats  text  values  secret  errors  redaction  quick_exit  exit_codes  faces
 """.split()  # noqa: SIM905  the lines show the layers
 # The same for the files and folders of tasks/openstack, so that no two folders import each other.
 OPENSTACK = """
@@ -37,6 +37,7 @@ ORDER[ORDER.index("tasks.ceph") : ORDER.index("tasks.ceph")] = [f"tasks.openstac
 # Modules of the engine that tasks may import, in addition to the names of the package itself.
 PUBLIC = {
     "caching",
+    "faces",
     "file_tasks",
     "inventory",
     "remote_files.ini",

@@ -5,6 +5,6 @@ The tasks use the API of the cloud, which `openstack.CLOUD` selects.
     policies = nornir_stack.survey(nr, gnocchi.list_archive_policies, openstack.CLOUD)
 """
 
-import lazy_loader
+from nornir_stack.faces import attach_face
 
-__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)
+__getattr__, __dir__, __all__ = attach_face(__name__, __file__)

@@ -6,6 +6,6 @@ cloud, and `InstanceSettings` those of a host that is an instance.
     nova.drain_node(node="compute2").run(nr, dry_run=True)
 """
 
-import lazy_loader
+from nornir_stack.faces import attach_face
 
-__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)
+__getattr__, __dir__, __all__ = attach_face(__name__, __file__)
