@@ -1,33 +1,26 @@
 """The connections of a host: one of each kind for all threads, and a new one after the old one was lost."""
 
-from __future__ import annotations
-
+import socket
 import threading
 import time
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
+from nornir.core.configuration import Config
 from nornir.core.exceptions import ConnectionNotOpen
+from nornir.core.inventory import Defaults, Host
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack.changes.run_state import SLOT
 from nornir_stack.changes.watching import WatchedConnections, watched
 from nornir_stack.commands import command
 from nornir_stack.connections.passwords import hide_passwords
-from nornir_stack.connections.routes import find_jump_hosts, jump_hosts_of, learned_keys_file
+from nornir_stack.connections.routes import Jump, find_jump_hosts, jump_hosts_of, learned_keys_file
 from nornir_stack.errors import ConnectError, LockedError, NornirStackError, TimedOutError, UsageError
 from nornir_stack.selection.selectors import has_shell
-
-if TYPE_CHECKING:
-    import socket
-    from collections.abc import Mapping
-
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Defaults, Host
-
-    from nornir_stack.connections.routes import Jump
-    from nornir_stack.connections.shell.connection import ShellConnection
+lazy from nornir_stack.connections.shell.connection import ShellConnection
 
 # If it took longer than _SLOW_SECONDS to find out that a host is unreachable, the error is repeated for _REPEAT_SECONDS
 # without a new attempt. Otherwise a survey, a lock and a stage would each wait. Callers that pass `connect_timeout` always

@@ -1,23 +1,18 @@
 """The base of the clients with which tasks reach a database, a cloud, a hypervisor or a network device."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from functools import partial
 from types import FunctionType
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
+
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host
 
 from nornir_stack.connections.command_log import send_logged
 from nornir_stack.secret import require_no_placeholder, sending
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
-
-    from nornir_stack.node import Node
+lazy from nornir_stack.node import Node
 
 
 class Client[C]:

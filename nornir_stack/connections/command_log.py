@@ -3,16 +3,11 @@
 It is the logger `nornir_stack.commands` at level DEBUG, so programs and notebooks can use it, too.
 """
 
-from __future__ import annotations
-
 import logging
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable
 
 from nornir_stack.commands import Output
 from nornir_stack.redaction.masking import redact, redact_lines
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
 
 LOGGER = logging.getLogger("nornir_stack.commands")
 _MAX_LINES = 100  # of one answer. A task may read a whole log file

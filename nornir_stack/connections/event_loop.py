@@ -1,18 +1,14 @@
 """The asyncio event loop of this process. It runs in a daemon thread, because notebooks have a loop in the main thread."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import os
 import resource
 import threading
+from collections.abc import Coroutine
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine
+from typing import Any
 
 _lock = threading.Lock()
 _loops: dict[int, tuple[asyncio.AbstractEventLoop, threading.Thread]] = {}  # by PID: a forked child does not have the thread

@@ -1,17 +1,21 @@
 """The connection `libvirt`: a hypervisor's libvirt, on this machine or through ssh."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import shlex
 import threading
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
 from tempfile import mkstemp
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 from urllib.parse import quote, urlencode
+
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host
+lazy import libvirt
+lazy from libvirt import virConnect
 
 from nornir_stack.commands import read_script
 from nornir_stack.connections import get_connection, login_parameters
@@ -21,13 +25,6 @@ from nornir_stack.connections.routes import jump_hosts_of, learned_keys_file
 from nornir_stack.errors import ConnectError, ConnectionLostError, LibvirtError, UsageError
 from nornir_stack.paths import state_folder
 from nornir_stack.text import url_host
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
-
-    from libvirt import virConnect
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
 
 _EXTRA = (
     "Hypervisors need more packages. Run scripts/install libvirt in the checkout. Or install libvirt's library (Debian: libvirt-dev"
@@ -176,8 +173,6 @@ class LibvirtConnection:
             return self._links[writable]
 
     def _call[T](self, function: Callable[[virConnect], T], link: virConnect) -> T:
-        import libvirt  # noqa: PLC0415  an extra
-
         try:
             return function(link)
         except libvirt.libvirtError as error:

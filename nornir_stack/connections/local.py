@@ -1,10 +1,9 @@
 """The connection `local`: a shell on this machine."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
-from typing import TYPE_CHECKING, cast
+from collections.abc import Callable
+from typing import cast
 
 from nornir_stack.connections.event_loop import get_loop, run_in_loop
 from nornir_stack.connections.plugins import Login, Plugin
@@ -12,11 +11,7 @@ from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.connections.shell.session import Sudo
 from nornir_stack.connections.socket_errors import reason_of_socket_error
 from nornir_stack.errors import ConnectError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir_stack.secret import Secret
+lazy from nornir_stack.secret import Secret
 
 _CONNECT_SECONDS = 10.0
 

@@ -3,10 +3,15 @@
 Each pymongo supports some releases of the server: 3.13 from 2.6 (Kilo's) to 6.0, current ones 4.4 and newer. Both work here.
 """
 
-from __future__ import annotations
-
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
+
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host
+lazy import pymongo
+lazy from pymongo import errors
+lazy from pymongo.errors import NetworkTimeout, PyMongoError
 
 from nornir_stack.connections import get_connection, login_parameters
 from nornir_stack.connections.client import Client
@@ -21,16 +26,7 @@ from nornir_stack.errors import (
     UsageError,
 )
 from nornir_stack.secret import Secret, require_no_placeholder
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    import pymongo
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
-    from pymongo.errors import PyMongoError
-
-    from nornir_stack.node import Node
+lazy from nornir_stack.node import Node
 
 _CONNECT_SECONDS = 10
 _ANSWER_SECONDS = 3600
@@ -144,8 +140,6 @@ class MongoConnection:
                 yield self._client
 
     def _send(self, database: str, command: Mapping[str, Any], timeout: float | None) -> dict[str, Any]:
-        from pymongo import errors  # noqa: PLC0415  an extra
-
         try:
             with self._limit_time(timeout) as client:
                 return dict(client[database].command(dict(command)))
@@ -162,8 +156,6 @@ class MongoConnection:
 
 
 def _is_timeout(error: PyMongoError) -> bool:
-    from pymongo.errors import NetworkTimeout  # noqa: PLC0415  an extra
-
     return bool(getattr(error, "timeout", isinstance(error, NetworkTimeout)))  # pymongo 3 does not have this property
 
 

@@ -1,16 +1,18 @@
 """The connection `mysql`: a database server, reached through the host's shell connection. No port has to be open."""
 
-from __future__ import annotations
-
 import math
+import socket as sockets
 import ssl
 import threading
 import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import pymysql
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host
 from pymysql.cursors import DictCursor
 
 from nornir_stack.connections import get_connection, get_shell
@@ -18,17 +20,9 @@ from nornir_stack.connections.client import Client
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.errors import ConnectError, ConnectReason, DatabaseError, TimedOutError, UsageError
 from nornir_stack.secret import Secret, require_no_placeholder
+lazy from nornir_stack.connections.shell.connection import ShellConnection
 
-if TYPE_CHECKING:
-    import socket as sockets
-    from collections.abc import Callable, Iterator, Mapping, Sequence
-
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
-
-    from nornir_stack.connections.shell.connection import ShellConnection
-
-    Args = Sequence[object] | Mapping[str, object] | None
+type Args = Sequence[object] | Mapping[str, object] | None
 
 SOCKETS = ("/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock")  # Debian's and Red Hat's
 _CONNECT_SECONDS, _ANSWER_SECONDS = 10, 60
@@ -159,7 +153,7 @@ class MySqlConnection:
             self._disconnect()
         return DatabaseError("database", code, str(message) or type(error).__name__)
 
-    def _connected(self) -> pymysql.Connection[DictCursor]:
+    def _connected(self) -> "pymysql.Connection[DictCursor]":  # noqa: UP037  only the stubs are generic
         if self._link is None:
             user, password, server = self._open_server()
             link: pymysql.Connection[Any] = _Link(
@@ -263,7 +257,7 @@ class MySqlClient(Client["MySqlConnection"]):
         return get_mysql(host, config)
 
     @staticmethod
-    def new_link(**options: Any) -> pymysql.Connection[pymysql.cursors.Cursor]:
+    def new_link(**options: Any) -> "pymysql.Connection[pymysql.cursors.Cursor]":  # noqa: UP037  only the stubs are generic
         """Return a connection of PyMySQL with these options, to test the login of another user. Pass a socket to its `connect`."""
         return _Link(defer_connect=True, **options)
 

@@ -1,13 +1,15 @@
 """Network devices with a prompt, such as routers and switches, through netmiko. Servers use `ssh`, which has exit codes."""
 
-from __future__ import annotations
-
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from weakref import WeakSet
 
+from nornir.core.configuration import Config
 from nornir.core.exceptions import PluginNotRegistered
+from nornir.core.inventory import Host
+lazy from netmiko.exceptions import NetmikoBaseException, ReadTimeout
 
 from nornir_stack.connections import get_connection, login_parameters
 from nornir_stack.connections.client import Client
@@ -23,12 +25,6 @@ from nornir_stack.errors import (
     UsageError,
 )
 from nornir_stack.secret import Secret
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
 
 _CONNECT_SECONDS = 10  # netmiko's default of conn_timeout
 _ANSWER_SECONDS = 60.0
@@ -128,8 +124,6 @@ class DeviceConnection:
         return output
 
     def _call(self, description: str, function: Callable[[], Any], timeout: float = _ANSWER_SECONDS) -> Any:
-        from netmiko.exceptions import NetmikoBaseException, ReadTimeout  # noqa: PLC0415  an extra
-
         try:
             return function()
         except ReadTimeout:

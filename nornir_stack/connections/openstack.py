@@ -1,22 +1,29 @@
 """The connection `openstack`: a cloud's APIs through openstacksdk. A read cannot send a request that changes something."""
 
-from __future__ import annotations
-
 import logging
 import math
 import re
+import socket
 import threading
 import time
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
+
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host
+lazy from keystoneauth1 import exceptions as auth
+lazy from openstack.connection import Connection
+lazy from openstack.exceptions import HttpException, SDKException
+lazy from urllib3 import HTTPConnectionPool, PoolManager
 
 from nornir_stack.connections import get_connection, open_jump_shell
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.plugins import Login, Plugin
-from nornir_stack.connections.routes import RoutedDefaults
+from nornir_stack.connections.routes import Jump, RoutedDefaults
 from nornir_stack.errors import (
     ApiError,
     AuthenticationError,
@@ -27,17 +34,6 @@ from nornir_stack.errors import (
     UsageError,
 )
 from nornir_stack.secret import Secret, require_no_placeholder
-
-if TYPE_CHECKING:
-    import socket
-    from collections.abc import Callable, Iterator, Mapping
-
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Host
-    from openstack.connection import Connection
-    from urllib3 import HTTPConnectionPool, PoolManager
-
-    from nornir_stack.connections.routes import Jump
 
 _ANSWER_SECONDS = 60
 _READ_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
@@ -149,9 +145,6 @@ class OpenStackConnection:
             self._thread.can_change, self._thread.deadline = before
 
     def _call[T](self, function: Callable[[Any], T]) -> T:
-        from keystoneauth1 import exceptions as auth  # noqa: PLC0415  an extra
-        from openstack.exceptions import HttpException, SDKException  # noqa: PLC0415  an extra
-
         try:
             return function(self._link)
         except auth.Unauthorized as error:

@@ -1,25 +1,17 @@
 """The passwords of logins. Nornir's plugins need them as text, and outputs must not show them."""
 
-from __future__ import annotations
-
 import re
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping
+from typing import Any
 
-from nornir.core.inventory import Host
+from nornir.core.configuration import Config
+from nornir.core.inventory import Host, Inventory
+from nornir.core.plugins.connections import ConnectionPlugin
 
 from nornir_stack.redaction.masking import remember_secret
 from nornir_stack.redaction.spellings import MIN_LENGTH
 from nornir_stack.secret import Secret
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from nornir.core.configuration import Config
-    from nornir.core.inventory import Inventory
-    from nornir.core.plugins.connections import ConnectionPlugin
-
-    from nornir_stack.validation import DataPath
+lazy from nornir_stack.validation import DataPath
 
 # `secret` of netmiko and NAPALM, and `auth_secondary` of scrapli, are the password for `enable`.
 _PASSWORD_KEY = re.compile(r"(password|passwd|passphrase|secret|token|auth_secondary)$")

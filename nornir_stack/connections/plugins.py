@@ -8,25 +8,19 @@ To add a connection type, such as `openstack`:
 4. If hosts have no other connection, add its name to `connection` in `inventory/common_keys.py`.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, cast
+from importlib.metadata import EntryPoint
+from typing import Any, cast
 
+from nornir.core.configuration import Config
 from nornir.core.plugins.connections import CONNECTIONS_PLUGIN_PATH, ConnectionPlugin, ConnectionPluginRegister
 
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
 from nornir_stack.signatures import signature_of
 from nornir_stack.values import parse_switch
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from importlib.metadata import EntryPoint
-
-    from nornir.core.configuration import Config
-
-    from nornir_stack.secret import Secret
+lazy from nornir_stack.secret import Secret
 
 
 @dataclass(frozen=True)

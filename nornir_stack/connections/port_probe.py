@@ -1,19 +1,13 @@
 """Find out which TCP ports accept a connection."""
 
-from __future__ import annotations
-
 import json
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nornir_stack.commands import command
 from nornir_stack.connections import port_probe_worker
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.node import Node
+lazy from nornir_stack.node import Node
 
 _SECONDS = 300.0
 

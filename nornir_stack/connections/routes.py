@@ -1,24 +1,17 @@
 """Find the host through which this machine reaches an address, from the routes that the inventory declares."""
 
-from __future__ import annotations
-
 import socket
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import TYPE_CHECKING, Protocol
+from pathlib import Path
+from typing import Protocol
 
-from nornir.core.inventory import Defaults
+from nornir.core.inventory import Defaults, Host
 
 from nornir_stack.paths import state_folder
 from nornir_stack.values import as_address
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
-    from pathlib import Path
-
-    from nornir.core.inventory import Host
-
-    from nornir_stack.settings import Route
+lazy from nornir_stack.settings import Route
 
 _IPV4 = 4
 

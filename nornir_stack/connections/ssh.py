@@ -1,15 +1,14 @@
 """The connection `ssh`: one SSH connection with one persistent shell per host."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
 import socket
 import time
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import asyncssh
 from asyncssh.constants import MSG_IGNORE
@@ -25,11 +24,7 @@ from nornir_stack.connections.ssh_config import accept_openssh_spellings
 from nornir_stack.connections.ssh_errors import LoginAttempt, reason_of, to_connection_error
 from nornir_stack.errors import ConnectError, ConnectionLostError, UsageError
 from nornir_stack.secret import Secret
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from nornir_stack.connections.routes import Jump
+lazy from nornir_stack.connections.routes import Jump
 
 CONNECT_SECONDS = 10.0
 _SILENT_SECONDS = 0.5  # a host that is up accepts a TCP connection sooner, also from another continent

@@ -1,17 +1,16 @@
 """Run Tempest on this machine."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil
 import socket
 import subprocess
 import sys
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 from urllib.parse import urlsplit
 
 from nornir_stack.connections.client import Client
@@ -19,12 +18,8 @@ from nornir_stack.connections.routes import RoutedDefaults
 from nornir_stack.errors import NornirStackError, RefusedError
 from nornir_stack.paths import state_folder
 from nornir_stack.stored_formats import StoredFormat
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from nornir_stack.node import Node
-    from nornir_stack.secret import Secret
+lazy from nornir_stack.node import Node
+lazy from nornir_stack.secret import Secret
 
 # -I: otherwise Python would import this module instead of the package tempest.
 _WORKER = (sys.executable, "-I", str(Path(__file__).with_name("tempest_worker.py")))

@@ -12,17 +12,13 @@ For oslo.config, sections with the same name are one section, and `[Database]` a
 file that has a section or a key twice.
 """
 
-from __future__ import annotations
-
 import re
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from nornir_stack.errors import UsageError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
 
 type Dialect = Literal["oslo", "paste"]
 

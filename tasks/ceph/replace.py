@@ -6,7 +6,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, RefusedError, Result, Run, Selector, Survey, bind, chain, hosts, sh
+from nornir_stack import Check, Node, RefusedError, Result, Run, Selector, Survey, bind, chain, format_size, hosts, sh
 from nornir_stack.tasks.ceph.deploy import COPY_SECONDS, check_disks, check_hosts, complete_cluster
 from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
 from nornir_stack.tasks.ceph.parts.health import NO_ANSWER
@@ -16,7 +16,6 @@ from nornir_stack.tasks.ceph.parts.monitors import monitor_state
 from nornir_stack.tasks.ceph.parts.osd_plan import FILE, HostStorage, check_storage, list_disks_to_wipe
 from nornir_stack.tasks.ceph.parts.state import cluster_state
 from nornir_stack.tasks.ceph.settings import BACKFILLFULL, CEPH, count_copies
-from nornir_stack.text import format_size
 
 # Without --force, Ceph refuses as long as the lost copies are not replaced. On three hosts, only the successor can do that.
 _PURGE = 'ceph --connect-timeout=20 osd down "$1" && ceph --connect-timeout=20 osd purge "$1" --force'

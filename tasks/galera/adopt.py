@@ -9,8 +9,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Run, Survey, chain
-from nornir_stack.settings import Size
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Run, Size, Survey, chain
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
 from nornir_stack.tasks.galera.setup.install import declared_config, read_config_options

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, RefusedError, Result, Run, Stage, Survey, bind, chain, hosts, settings_of
+from nornir_stack import Chain, Node, RefusedError, Result, Run, Stage, Survey, bind, chain, hosts, join_words, settings_of
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.health_endpoint import drain, health_endpoint
@@ -22,7 +22,6 @@ from nornir_stack.tasks.galera.steps.rolling import return_to_service, safe_to_s
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, haproxy, set_server
 from nornir_stack.tasks.networking.door import NetworkSettings, links
 from nornir_stack.tasks.system.door import facts, firewall, hosts_file
-from nornir_stack.text import join_words
 
 
 @dataclass(frozen=True)

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from nornir_stack import Run, Survey, bind, chain, hosts
+from nornir_stack import Run, Survey, bind, chain, hosts, join_words
 from nornir_stack.tasks.galera.comparison.compare import Comparison, compare_servers
 from nornir_stack.tasks.galera.comparison.record import write_record
 from nornir_stack.tasks.galera.member.declared import DB
@@ -11,7 +11,6 @@ from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.text import join_words
 
 _LONGEST_SECONDS = 7 * 86400.0  # each statement has its own limit
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from nornir_stack import RefusedError, Run, Survey, bind, chain
+from nornir_stack import RefusedError, Run, Survey, bind, chain, join_words
 from nornir_stack.tasks.galera.backups.markers import require_no_unfinished_restore
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.client_view.heartbeat import create_heartbeat
@@ -39,7 +39,6 @@ from nornir_stack.tasks.galera.steps.checks import (
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, observe_maintenance
 from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
 from nornir_stack.tasks.system.door import hosts_file
-from nornir_stack.text import join_words
 
 
 @chain("galera.deploy", hosts=DB)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, chain, hosts, settings_of
+from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, chain, hosts, join_words, settings_of
 from nornir_stack.tasks.galera.check_tls import TlsState, certificate_problems, observe_tls
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.planning.restart_order import RestartStep, left_drained, plan_restart_order
@@ -24,7 +24,6 @@ from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, obs
 from nornir_stack.tasks.galera.steps.rolling import member_chain
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 from nornir_stack.tasks.system.door import new_authority
-from nornir_stack.text import join_words
 
 COMMAND = "galera.enable_tls"
 

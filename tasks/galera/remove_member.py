@@ -4,7 +4,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Check, Node, RefusedError, Result, Run, Stage, Survey, bind, chain, hosts
+from nornir_stack import Chain, Check, Node, RefusedError, Result, Run, Stage, Survey, bind, chain, hosts, join_words
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.binlog_stream import stop_stream
@@ -20,7 +20,6 @@ from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_addre
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import safe_to_stop, still_drained
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, set_server
-from nornir_stack.text import join_words
 
 
 @chain("galera.remove_member", hosts=DB | LOADBALANCER)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Duration, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
+from nornir_stack import Duration, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, join_words
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.backups.markers import unfinished_restore_problems
 from nornir_stack.tasks.galera.client_view.heartbeat import read_heartbeat_password, try_as_client
@@ -37,7 +37,6 @@ from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, list_ex
 from nornir_stack.tasks.galera.setup.accounts import find_blocked_logins
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status, virtual_ip_status
 from nornir_stack.tasks.system.door import write_textfile
-from nornir_stack.text import join_words
 
 METRICS_FILE = "galera.prom"
 

@@ -5,7 +5,7 @@ from functools import partial
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Check, ConnectError, Duration, Node, Result, Run, Survey, bind, chain, hosts, settings_of
+from nornir_stack import Check, ConnectError, Duration, Node, Result, Run, Survey, bind, chain, hosts, join_words, settings_of
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_problems, backend_status
@@ -19,7 +19,6 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
 from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer, load_balancers
 from nornir_stack.tasks.system.door import hosts_file
-from nornir_stack.text import join_words
 
 FAILOVER_SECONDS = 20.0  # until keepalived takes a free address after its start: four seconds, with reserve
 _CHECK_SECONDS = 10.0  # a backend may restart its health endpoint just now

@@ -6,8 +6,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Chain, Check, Node, RefusedError, Result, Stage, parses_arguments, settings_of, sh, shell_hosts
-from nornir_stack.settings import Size
+from nornir_stack import Chain, Check, Node, RefusedError, Result, Size, Stage, parses_arguments, settings_of, sh, shell_hosts
 from nornir_stack.tasks.maintenance.disk_usage import FULL_PERCENT, disk_usage, full_disk_problems
 from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.tasks.maintenance.rotate_logs import LogFile, configure_rotations, parse_size, rotate_logs

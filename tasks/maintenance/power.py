@@ -6,7 +6,21 @@ from collections.abc import Mapping, Sequence
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, Selector, Survey, bind, chain, hosts, role, sh, shell_hosts
+from nornir_stack import (
+    Node,
+    RefusedError,
+    Result,
+    Run,
+    Selector,
+    Survey,
+    bind,
+    chain,
+    hosts,
+    join_words,
+    role,
+    sh,
+    shell_hosts,
+)
 from nornir_stack.tasks.galera.door import DB, SHUTDOWN_HOSTS, SKIPPED, recover, require_database_can_stop, stop_database
 from nornir_stack.tasks.maintenance.service_state import (
     GROUPS,
@@ -21,7 +35,6 @@ from nornir_stack.tasks.maintenance.service_state import (
 from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, INSTANCES, redundant_machines
 from nornir_stack.tasks.system.door import AFTER_ANSWER, one_uptime_check, service
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT
-from nornir_stack.text import join_words
 
 HYPERVISORS = role("hypervisor")
 _VM_STOP_SECONDS = 300.0  # for a VM to switch off. systemd gives each of its services 90 seconds.

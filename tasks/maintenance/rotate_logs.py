@@ -10,8 +10,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, read_script, sh
-from nornir_stack.settings import Size
+from nornir_stack import Node, RefusedError, Result, Size, UsageError, parses_arguments, read_script, sh
 from nornir_stack.tasks.maintenance.settings import Rotation
 from nornir_stack.tasks.system.door import packages, service
 from nornir_stack.text import format_size, shorten_list

@@ -4,8 +4,7 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, command, parses_arguments, read_script, settings_of, sh
-from nornir_stack.settings import Size
+from nornir_stack import Node, RefusedError, Result, Size, UsageError, command, parses_arguments, read_script, settings_of, sh
 from nornir_stack.tasks.storage.lvm_plan import LvmState, LvmStep, parse_lvm, plan_logical_volume, plan_volume_group
 from nornir_stack.tasks.storage.settings import Storage
 from nornir_stack.tasks.system.door import WIPE, get_family, packages, read_disk

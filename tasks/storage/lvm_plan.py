@@ -3,8 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from nornir_stack import RefusedError
-from nornir_stack.settings import Size
+from nornir_stack import RefusedError, Size
 from nornir_stack.tasks.system.door import Disk, check_unused, check_usable, wipe_steps
 
 _EXTENT = 4 << 20  # LVM's default. Logical volumes have whole extents.

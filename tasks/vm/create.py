@@ -1,19 +1,16 @@
 """Create the declared VMs of a hypervisor, and bring existing ones to their declared sizes, NICs and disks."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
 
 from nornir.core.inventory import Host
 from nornir.core.task import Task
+lazy from libvirt import VIR_DOMAIN_XML_INACTIVE, VIR_DOMAIN_XML_SECURE, virConnect
 
-from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, read_script, settings_of, sh
-from nornir_stack.settings import Size
+from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, Size, read_script, settings_of, sh
 from nornir_stack.tasks.system.door import KVM, add_known_host, generate_host_key, observe
 from nornir_stack.tasks.vm import hotplug
 from nornir_stack.tasks.vm.disks import volumes
@@ -41,9 +38,6 @@ from nornir_stack.tasks.vm.lifecycle import check_not_paused, read_domains, set_
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VirtualNetwork, VmSettings
 from nornir_stack.text import did_you_mean
-
-if TYPE_CHECKING:
-    from libvirt import virConnect
 
 _SEED_SIZE = Size.parse("1M")
 _NAME_SERVERS = read_script("guest/name_servers.sh")
@@ -374,10 +368,8 @@ def _update_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
 
 
 def _resize(link: virConnect, *, name: str, sizes: capacity.Sizes, console: str) -> None:
-    import libvirt  # noqa: PLC0415  an extra
-
     # Only a connection that may change something returns the password of a console.
-    flags = libvirt.VIR_DOMAIN_XML_INACTIVE | libvirt.VIR_DOMAIN_XML_SECURE
+    flags = VIR_DOMAIN_XML_INACTIVE | VIR_DOMAIN_XML_SECURE
     current = link.lookupByName(name).XMLDesc(flags)
     resized, _ = resize_xml(current, sizes, console)
     link.defineXML(resized)

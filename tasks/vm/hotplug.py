@@ -1,17 +1,14 @@
 """Attach and detach NICs and disks of a VM. The change applies to the running VM, and to its definition."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
 from nornir.core.task import Task
+lazy from libvirt import VIR_DOMAIN_AFFECT_CONFIG, VIR_DOMAIN_AFFECT_LIVE, virConnect
 
-from nornir_stack import LibvirtClient, Node, RefusedError, Result, UsageError, parses_arguments, settings_of
-from nornir_stack.settings import Size
+from nornir_stack import LibvirtClient, Node, RefusedError, Result, Size, UsageError, parses_arguments, settings_of
 from nornir_stack.tasks.vm.disks import volumes
 from nornir_stack.tasks.vm.guest.naming import DISK_NAME, RESERVED_DISKS, mac_of, volume_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
@@ -29,9 +26,6 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import (
 from nornir_stack.tasks.vm.lifecycle import exclusive_disks, get_domain, read_domains, used_by_others
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.text import did_you_mean, require_confirmation
-
-if TYPE_CHECKING:
-    from libvirt import virConnect
 
 _DETACH_SECONDS = 15
 AFTER_SAVED = " (only after its next shutdown: it starts from saved memory)"
@@ -301,13 +295,11 @@ def _change_device(virt: LibvirtClient, domain: DomainState, xml: str, change: D
         check_free_port(domain.name, domain.live, change.device)
 
     def act(link: virConnect) -> None:
-        import libvirt  # noqa: PLC0415  an extra
-
         found = link.lookupByName(domain.name)
         if needs_port:  # an earlier change may have used the last port
             check_free_port(domain.name, found.XMLDesc(), change.device)
-        flags = libvirt.VIR_DOMAIN_AFFECT_CONFIG if change.config else 0
-        flags |= libvirt.VIR_DOMAIN_AFFECT_LIVE if change.live else 0
+        flags = VIR_DOMAIN_AFFECT_CONFIG if change.config else 0
+        flags |= VIR_DOMAIN_AFFECT_LIVE if change.live else 0
         if change.detach:
             found.detachDeviceFlags(xml, flags)
         else:

@@ -1,12 +1,21 @@
 """Show, start, stop and delete VMs. Instances of Nova are never changed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from nornir.core.task import Task
+lazy from libvirt import (
+    VIR_DOMAIN_PAUSED,
+    VIR_DOMAIN_UNDEFINE_CHECKPOINTS_METADATA,
+    VIR_DOMAIN_UNDEFINE_MANAGED_SAVE,
+    VIR_DOMAIN_UNDEFINE_NVRAM,
+    VIR_DOMAIN_UNDEFINE_SNAPSHOTS_METADATA,
+    VIR_DOMAIN_XML_INACTIVE,
+    VIR_ERR_NO_DOMAIN,
+    libvirtError,
+    virConnect,
+    virDomain,
+)
 
 from nornir_stack import (
     ConnectError,
@@ -37,9 +46,6 @@ from nornir_stack.tasks.vm.libvirt_xml.domain import (
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VmSettings
 from nornir_stack.text import did_you_mean, require_confirmation
 
-if TYPE_CHECKING:
-    from libvirt import virConnect, virDomain
-
 _POLL_SECONDS = 0.5
 _CHECKPOINTS = 5_006_000  # the first version of libvirt with checkpoints
 # Their clusters need a majority of all members, even of those that have stopped in order.
@@ -56,31 +62,27 @@ def status(task: Task) -> Result[dict[str, DomainState]]:
 
 def read_domains(link: virConnect) -> dict[str, DomainState]:
     """Read all VMs by name. Skip those that disappear meanwhile, as instances of Nova do."""
-    import libvirt  # noqa: PLC0415  an extra
-
     found = {}
     for each in sorted(link.listAllDomains(), key=lambda domain: str(domain.name())):
         try:
             found[str(each.name())] = _read_domain(link, each)
-        except libvirt.libvirtError as error:
-            if error.get_error_code() != libvirt.VIR_ERR_NO_DOMAIN:
+        except libvirtError as error:
+            if error.get_error_code() != VIR_ERR_NO_DOMAIN:
                 raise
     return found
 
 
 def _read_domain(link: virConnect, domain: virDomain) -> DomainState:
-    import libvirt  # noqa: PLC0415  an extra
-
     live = read_domain_xml(link, domain) if domain.isActive() else ""
     info = domain.info()
     return DomainState(
         name=domain.name(),
-        config=read_domain_xml(link, domain, libvirt.VIR_DOMAIN_XML_INACTIVE),
+        config=read_domain_xml(link, domain, VIR_DOMAIN_XML_INACTIVE),
         live=live,
         autostart=bool(domain.autostart()) if domain.isPersistent() else False,
         cpus=info[3],
         memory=info[1] << 10,
-        paused=info[0] == libvirt.VIR_DOMAIN_PAUSED,
+        paused=info[0] == VIR_DOMAIN_PAUSED,
         saved=not live and bool(domain.hasManagedSaveImage()),
     )
 
@@ -341,13 +343,7 @@ def delete_domain(virt: LibvirtClient, domain: DomainState, disks: Sequence[str]
 
     After an interruption the definition still exists, so that the next run deletes the remaining disks.
     """
-    import libvirt  # noqa: PLC0415  an extra
-
-    flags = (
-        libvirt.VIR_DOMAIN_UNDEFINE_SNAPSHOTS_METADATA
-        | libvirt.VIR_DOMAIN_UNDEFINE_MANAGED_SAVE
-        | libvirt.VIR_DOMAIN_UNDEFINE_NVRAM
-    )
+    flags = VIR_DOMAIN_UNDEFINE_SNAPSHOTS_METADATA | VIR_DOMAIN_UNDEFINE_MANAGED_SAVE | VIR_DOMAIN_UNDEFINE_NVRAM
 
     def act(link: virConnect) -> None:
         found = link.lookupByName(domain.name)
@@ -357,7 +353,7 @@ def delete_domain(virt: LibvirtClient, domain: DomainState, disks: Sequence[str]
         for path in disks:
             link.storageVolLookupByPath(path).delete()
         if persistent:
-            found.undefineFlags(flags | (libvirt.VIR_DOMAIN_UNDEFINE_CHECKPOINTS_METADATA if has_checkpoints else 0))
+            found.undefineFlags(flags | (VIR_DOMAIN_UNDEFINE_CHECKPOINTS_METADATA if has_checkpoints else 0))
 
     diff = "".join([f"-VM {domain.name}\n", *(f"-{path}\n" for path in disks)])
     virt.change(f"delete {domain.name} with {len(disks)} disks", act, diff=diff)

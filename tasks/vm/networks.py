@@ -1,13 +1,23 @@
 """The libvirt networks of a hypervisor."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
+lazy from libvirt import (
+    VIR_CONNECT_LIST_DOMAINS_ACTIVE,
+    VIR_NETWORK_SECTION_IP_DHCP_HOST,
+    VIR_NETWORK_SECTION_IP_DHCP_RANGE,
+    VIR_NETWORK_UPDATE_AFFECT_CONFIG,
+    VIR_NETWORK_UPDATE_AFFECT_LIVE,
+    VIR_NETWORK_UPDATE_COMMAND_ADD_LAST,
+    VIR_NETWORK_UPDATE_COMMAND_DELETE,
+    VIR_NETWORK_XML_INACTIVE,
+    libvirtError,
+    virConnect,
+    virNetwork,
+)
 
 from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, parses_arguments, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
@@ -24,9 +34,6 @@ from nornir_stack.tasks.vm.libvirt_xml.network import (
 )
 from nornir_stack.tasks.vm.libvirt_xml.network_merge import merge_network
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
-
-if TYPE_CHECKING:
-    from libvirt import virConnect, virNetwork
 
 _BRIDGE_PORTS = read_script("hypervisor/bridge_ports.sh")
 _ATTACH_PORTS = read_script("hypervisor/attach_ports.sh")
@@ -190,13 +197,11 @@ def _ensure_running(
 
 def _restart(link: virConnect, name: str, before: str) -> None:
     """Restart a network. If it does not start, restore the definition `before`, and start that."""
-    import libvirt  # noqa: PLC0415  an extra
-
     network = link.networkLookupByName(name)
     network.destroy()
     try:
         network.create()
-    except libvirt.libvirtError:
+    except libvirtError:
         link.networkDefineXML(before).create()
         raise
 
@@ -214,14 +219,12 @@ def _attach_ports(node: Node, virt: LibvirtClient, name: str, devices: Sequence[
 
 
 def _update_dhcp(link: virConnect, name: str, change: NetworkChange) -> None:
-    import libvirt  # noqa: PLC0415  an extra
-
     network = link.networkLookupByName(name)
-    commands = {"add": libvirt.VIR_NETWORK_UPDATE_COMMAND_ADD_LAST, "delete": libvirt.VIR_NETWORK_UPDATE_COMMAND_DELETE}
-    sections = {"host": libvirt.VIR_NETWORK_SECTION_IP_DHCP_HOST, "range": libvirt.VIR_NETWORK_SECTION_IP_DHCP_RANGE}
+    commands = {"add": VIR_NETWORK_UPDATE_COMMAND_ADD_LAST, "delete": VIR_NETWORK_UPDATE_COMMAND_DELETE}
+    sections = {"host": VIR_NETWORK_SECTION_IP_DHCP_HOST, "range": VIR_NETWORK_SECTION_IP_DHCP_RANGE}
     for updates, affected in (
-        (change.updates, libvirt.VIR_NETWORK_UPDATE_AFFECT_CONFIG),
-        (change.live, libvirt.VIR_NETWORK_UPDATE_AFFECT_LIVE),
+        (change.updates, VIR_NETWORK_UPDATE_AFFECT_CONFIG),
+        (change.live, VIR_NETWORK_UPDATE_AFFECT_LIVE),
     ):
         for each in updates:
             network.update(commands[each.action], sections[each.section], 0, each.xml, affected)
@@ -229,13 +232,11 @@ def _update_dhcp(link: virConnect, name: str, change: NetworkChange) -> None:
 
 def read_network(link: virConnect, name: str) -> NetworkStatus:
     """Read a network by its name. A network that does not exist has no definition."""
-    import libvirt  # noqa: PLC0415  an extra
-
     network = next((each for each in link.listAllNetworks() if each.name() == name), None)
     if network is None:
         return NetworkStatus()
     return NetworkStatus(
-        config=network.XMLDesc(libvirt.VIR_NETWORK_XML_INACTIVE) if network.isPersistent() else "",
+        config=network.XMLDesc(VIR_NETWORK_XML_INACTIVE) if network.isPersistent() else "",
         live=network.XMLDesc() if network.isActive() else "",
         autostart=bool(network.autostart()) if network.isPersistent() else False,
         guests=tuple(guests_on(link, network)),
@@ -244,11 +245,9 @@ def read_network(link: virConnect, name: str) -> NetworkStatus:
 
 def guests_on(link: virConnect, network: virNetwork) -> list[tuple[str, str]]:
     """Return the running VMs with a NIC on a network or on its own bridge, each with the device on the hypervisor."""
-    import libvirt  # noqa: PLC0415  an extra
-
     live = network.XMLDesc()
     bridge = bridge_of(live) if has_own_bridge(live) else ""
-    active = link.listAllDomains(libvirt.VIR_CONNECT_LIST_DOMAINS_ACTIVE)
+    active = link.listAllDomains(VIR_CONNECT_LIST_DOMAINS_ACTIVE)
     return [(each.name(), tap) for each in active for tap in taps_on(each.XMLDesc(), network.name(), bridge)]
 
 

@@ -1,19 +1,14 @@
 """The storage pools of a hypervisor."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
 from nornir.core.task import Task
+lazy from libvirt import VIR_STORAGE_XML_INACTIVE, virConnect
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, settings_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import POOL_ADDED, differences
 from nornir_stack.tasks.vm.settings import HypervisorSettings, Pool
-
-if TYPE_CHECKING:
-    from libvirt import virConnect
 
 
 def pools(task: Task) -> Result[tuple[str, ...]]:
@@ -80,9 +75,7 @@ def pool_xml(name: str, pool: Pool) -> str:
 
 def read_pools(link: virConnect) -> dict[str, tuple[str, bool, bool]]:
     """Map each pool to its definition, and whether it is active and starts with libvirt."""
-    import libvirt  # noqa: PLC0415  an extra
-
-    flag = libvirt.VIR_STORAGE_XML_INACTIVE
+    flag = VIR_STORAGE_XML_INACTIVE
     return {
         each.name(): (each.XMLDesc(flag), bool(each.isActive()), bool(each.autostart())) for each in link.listAllStoragePools()
     }

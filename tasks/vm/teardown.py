@@ -1,13 +1,11 @@
 """Delete the declared VMs, networks and pools from all hypervisors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from nornir.core.task import Task
+lazy from libvirt import virConnect
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, bind, chain, hosts, settings_of
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState, check_not_nova, host_key_of, macs_of, pools_of
@@ -15,9 +13,6 @@ from nornir_stack.tasks.vm.lifecycle import check_disks_not_open, delete_domain,
 from nornir_stack.tasks.vm.networks import check_management_path, guests_on, list_bridge_ports, vms_of
 from nornir_stack.tasks.vm.settings import HYPERVISORS, HypervisorSettings
 from nornir_stack.text import require_confirmation
-
-if TYPE_CHECKING:
-    from libvirt import virConnect
 
 
 @dataclass(frozen=True)

@@ -1,13 +1,11 @@
 """`init --cloud`: the inventory of a cloud on one or three machines, from a few answers."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass
 from pathlib import Path
 from secrets import token_hex
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
@@ -16,9 +14,7 @@ from nornir_stack.cli.init.three_machines import Hypervisor
 from nornir_stack.cli.output import print_line
 from nornir_stack.lab.keys import create_key_pair, create_password
 from nornir_stack.values import as_address
-
-if TYPE_CHECKING:
-    from nornir_stack.cli.init.questions import CloudMachine
+lazy from nornir_stack.cli.init.questions import CloudMachine
 
 FILES = ("hosts.yaml", "groups.yaml", "defaults.yaml", "clouds.yaml")
 IMAGE_URL = "https://cloud.debian.org/images/cloud/trixie/latest/debian-13-genericcloud-amd64.qcow2"

@@ -1,22 +1,21 @@
 """The command `init`: write a first inventory, with a script, a notebook and a schedule for it."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex
 import sys
+from argparse import Namespace
+from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nornir_stack.cli.init.cloud_files import IMAGE_URL, create_secrets, create_secrets_folder, print_next_steps, render
 from nornir_stack.cli.init.questions import QUESTIONS, ask
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.schedule import schedule_of
 from nornir_stack.errors import UsageError
-from nornir_stack.inventory import load
+from nornir_stack.inventory import LoadedInventory, load
 from nornir_stack.inventory.common_keys import schedule_settings
 from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
 from nornir_stack.inventory.yaml_source import INVENTORY_FORMAT
@@ -29,13 +28,7 @@ lazy from nornir_stack.importers.ansible import read_ansible
 lazy from nornir_stack.importers.galera import read_cluster
 lazy from nornir_stack.importers.libvirt import read_hypervisor
 lazy from nornir_stack.importers.openstack import read_cloud
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Mapping
-
-    from nornir_stack.inventory import LoadedInventory
-    from nornir_stack.inventory.writer import InventoryData
+lazy from nornir_stack.inventory.writer import InventoryData
 
 _TEMPLATES = Path(__file__).with_name("templates")
 _INVENTORY = ("hosts.yaml", "groups.yaml", "defaults.yaml")

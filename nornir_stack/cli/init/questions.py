@@ -1,14 +1,14 @@
 """The questions of `init --cloud`. It asks only what the machine cannot tell."""
 
-from __future__ import annotations
-
 import math
 import re
 import sys
+from argparse import Namespace
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network
 from itertools import chain, islice
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from nornir_stack.cli.init.backup_place import BackupPlace, parse_backup_place
 from nornir_stack.cli.init.three_machines import (
@@ -22,7 +22,7 @@ from nornir_stack.cli.init.three_machines import (
 from nornir_stack.cli.init.uplink import CloudUplink, choose_uplink, describe_uplink, parse_public_addresses
 from nornir_stack.cli.output import print_line
 from nornir_stack.errors import ConnectError, UsageError
-from nornir_stack.importers.machine import read_machine
+from nornir_stack.importers.machine import Machine, read_machine
 from nornir_stack.inventory.roles import EVERYONE
 from nornir_stack.inventory.writer import to_host_names
 from nornir_stack.settings import Size
@@ -32,13 +32,6 @@ from nornir_stack.tasks.vm.hypervisor.capacity import SIZES_BY_ROLE
 from nornir_stack.tasks.vm.hypervisor.kvm import describe_kvm_problem
 from nornir_stack.text import shorten_list
 from nornir_stack.values import as_address, is_device_name, is_host_name
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Mapping, Sequence
-    from pathlib import Path
-
-    from nornir_stack.importers.machine import Machine
 
 # Groups and hosts of the templates. A machine may have the name of a group.
 _TAKEN_HOST_NAMES = ("control1", "control2", "control3", "instance1", "backups", EVERYONE)

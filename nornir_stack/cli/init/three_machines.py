@@ -1,20 +1,14 @@
 """`init --cloud` with three machines: what they have in common, and the link between them."""
 
-from __future__ import annotations
-
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from ipaddress import IPv4Network
 
 from nornir_stack.cli.init.uplink import CloudUplink, choose_uplink
 from nornir_stack.errors import UsageError
 from nornir_stack.text import shorten_list
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from ipaddress import IPv4Network
-
-    from nornir_stack.importers.machine import Machine
+lazy from nornir_stack.importers.machine import Machine
 
 MACHINES = 3  # the fewest whose majority survives the loss of one
 _MAX_VLAN = 4094

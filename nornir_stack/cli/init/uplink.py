@@ -1,19 +1,13 @@
 """`init --cloud`: choose how the public addresses reach the cloud, from the addresses and the NIC of the machine."""
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
-from typing import TYPE_CHECKING
 
 from nornir_stack.errors import UsageError
 from nornir_stack.tasks.system.firewalls.deny_tables import PRIVATE_RANGES
 from nornir_stack.values import parse_network
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from nornir_stack.importers.machine import Machine
+lazy from nornir_stack.importers.machine import Machine
 
 _MIN_BLOCK = 8  # network, gateway, virtual IP, router, broadcast, and some for instances
 _MAX_TRANSLATED = 126  # the half of a /24 that is not for routers

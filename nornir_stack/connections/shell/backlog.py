@@ -1,14 +1,9 @@
 """Pass the output of a running command from the event loop to the thread of its task."""
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir_stack.connections.shell.session import Session
+lazy from nornir_stack.connections.shell.session import Session
 
 _MAX_PIECES = 8  # a piece has at most 256 KiB
 

@@ -1,18 +1,17 @@
 """The shell of a host: one persistent `sh` that runs one command at a time."""
 
-from __future__ import annotations
-
 import math
+import socket
 import threading
 import time
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from nornir_stack.commands import Command, Output, read_script
 from nornir_stack.connections.shell.backlog import Backlog
 from nornir_stack.connections.shell.locks import HostLock
 from nornir_stack.connections.shell.protocol import INLINE_STDIN, Reply, command_script, nonce, shell_script
-from nornir_stack.connections.shell.session import OPEN_SECONDS, Session
+from nornir_stack.connections.shell.session import OPEN_SECONDS, PendingReply, Session, Sudo, Transport
 from nornir_stack.connections.shell.tunnel import open_tunnel
 from nornir_stack.errors import (
     CancelledError,
@@ -26,12 +25,6 @@ from nornir_stack.errors import (
 )
 from nornir_stack.secret import reveal
 from nornir_stack.text import format_size
-
-if TYPE_CHECKING:
-    import socket
-    from collections.abc import Callable, Iterator
-
-    from nornir_stack.connections.shell.session import PendingReply, Sudo, Transport
 
 _END_COMMAND = read_script("end_command.sh")
 # end_command.sh needs up to three seconds to find the command, and waits two seconds before it kills. The rest is for slow

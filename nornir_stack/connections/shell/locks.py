@@ -4,18 +4,12 @@ The lock is a flock on a file descriptor of the persistent shell. The file's onl
 descriptor. If this machine crashes, a command that still runs therefore keeps the lock, and nothing has to be cleaned up later.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
 from nornir_stack.commands import read_script
 from nornir_stack.errors import ConnectError, LockedError, UsageError
 from nornir_stack.paths import ROLLBACK_FOLDER
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from nornir_stack.connections.shell.protocol import Reply
+lazy from nornir_stack.connections.shell.protocol import Reply
 
 _LOCKED = 75  # the exit code of acquire_lock.sh if another owner has the lock
 _ACQUIRE = read_script("acquire_lock.sh")

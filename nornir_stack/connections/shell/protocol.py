@@ -14,17 +14,12 @@ part. No command starts before its stdin has arrived completely. So no half file
 exception is a piece of a file (`Command.is_piece`), of which any beginning is of use.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import shlex
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
 
 from nornir_stack.commands import read_script
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
 
 # In bytes. Longer stdin does not pass the shell's parser, which in bash reads byte by byte. It waits in the memory of `tail`
 # until it is complete. Shorter stdin is part of the script. This is less than a pipe holds, so a command that reads nothing

@@ -1,19 +1,15 @@
 """One running `sh` on a host: how it starts, becomes root and exchanges scripts for replies."""
 
-from __future__ import annotations
-
 import re
+import socket
 import threading
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from collections.abc import Callable
+from typing import NamedTuple, Protocol
 
 from nornir_stack.connections.shell.protocol import PRELUDE, Reply, nonce, shell_script
 from nornir_stack.errors import AuthenticationError, ConnectError, ConnectReason
 from nornir_stack.redaction.masking import redact
 from nornir_stack.secret import Secret, reveal
-
-if TYPE_CHECKING:
-    import socket
-    from collections.abc import Callable
 
 OPEN_SECONDS = 30.0  # to start a shell on an open connection: sudo may ask a directory service, and a host may be slow
 _PIECE = 1 << 18

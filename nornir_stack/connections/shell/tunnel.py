@@ -4,12 +4,9 @@
 sudo, and `DisableForwarding yes` forbids all connections.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket
-from typing import TYPE_CHECKING
 
 from nornir_stack.commands import read_script
 from nornir_stack.connections.event_loop import run_in_loop
@@ -17,9 +14,7 @@ from nornir_stack.connections.shell.protocol import nonce, replace_shell_script
 from nornir_stack.connections.socket_errors import reason_of_errno
 from nornir_stack.errors import ConnectError, ConnectReason
 from nornir_stack.redaction.masking import redacted_end
-
-if TYPE_CHECKING:
-    from nornir_stack.connections.shell.session import Session
+lazy from nornir_stack.connections.shell.session import Session
 
 _CONNECT = read_script("connect.sh")
 _CONNECT_SECONDS = 10.0

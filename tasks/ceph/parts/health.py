@@ -3,10 +3,9 @@
 from collections.abc import Sequence
 from functools import partial
 
-from nornir_stack import Check, Survey
+from nornir_stack import Check, Survey, format_size
 from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH, FULL
-from nornir_stack.text import format_size
 
 MORE_SPACE = "Delete volumes, snapshots or images, or add space in the inventory (ceph: disks, file_size) and run ceph.deploy."
 NO_ANSWER = "The monitors of Ceph do not answer. To start them, run ceph.deploy."

@@ -3,11 +3,9 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from nornir_stack import RefusedError
-from nornir_stack.settings import Size
+from nornir_stack import RefusedError, Size, format_size
 from nornir_stack.tasks.ceph.settings import SMALLEST_OSD
 from nornir_stack.tasks.system.door import Disk, check_unused, check_usable, wipe_steps
-from nornir_stack.text import format_size
 
 FILE = "file"  # the place of an OSD that is not on a disk
 # A monitor stops when 5 % of its file system are free (mon_data_avail_crit).

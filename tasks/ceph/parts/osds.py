@@ -5,8 +5,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
-from nornir_stack.settings import Size
+from nornir_stack import Node, RefusedError, Result, Size, read_script, settings_of, sh
 from nornir_stack.tasks.ceph.parts.clients import require_own_config
 from nornir_stack.tasks.ceph.parts.osd_plan import FILE, HostStorage, Osd
 from nornir_stack.tasks.ceph.settings import Ceph

@@ -6,9 +6,8 @@ Each restore gives a cluster a new UUID. The backups with one UUID are a timelin
 from collections.abc import Collection
 from dataclasses import replace
 
-from nornir_stack import RefusedError, Survey
+from nornir_stack import RefusedError, Survey, join_words
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, group_by_cluster
-from nornir_stack.text import join_words
 
 
 def choose_cluster(stores: Survey[BackupStore], label: str = "") -> Survey[BackupStore]:

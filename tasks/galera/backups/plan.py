@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
 
-from nornir_stack import RefusedError, Survey
+from nornir_stack import RefusedError, Survey, format_size, join_words
 from nornir_stack.tasks.galera.backups.catalog import FULL, INCREMENTAL, Backup, BackupStore, restore_chain
 from nornir_stack.tasks.galera.backups.releases import release_of
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_components
@@ -13,7 +13,6 @@ from nornir_stack.tasks.galera.planning.health import agreement_problems, descri
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
 from nornir_stack.tasks.storage.door import LABEL_TIME, Retention
-from nornir_stack.text import format_size, join_words
 
 SPARE = 1.1  # reserve for writes during the copy
 _PACKING = 1.5  # the data, and the compressed copy of its largest table

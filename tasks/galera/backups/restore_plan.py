@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from shlex import quote
 
-from nornir_stack import ConnectReason, RefusedError, Survey
+from nornir_stack import ConnectReason, RefusedError, Survey, format_size, join_words
 from nornir_stack.tasks.galera.backups.binlogs import LiveLogs
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, add_bucket
 from nornir_stack.tasks.galera.backups.lineage import choose_cluster
@@ -23,7 +23,6 @@ from nornir_stack.tasks.galera.backups.target import LATEST, Target
 from nornir_stack.tasks.galera.planning.components import unresponsive_message
 from nornir_stack.tasks.galera.planning.health import transition_problems
 from nornir_stack.tasks.galera.planning.member import Member, Position
-from nornir_stack.text import format_size, join_words
 
 _UNKNOWN_SPACE = 1 << 60  # no limit
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from nornir_stack import Check, Run, Survey, bind, chain, hosts
+from nornir_stack import Check, Run, Survey, bind, chain, hosts, join_words
 from nornir_stack.tasks.galera.backups.catalog import Backup
 from nornir_stack.tasks.galera.backups.events import enable_events, list_waiting_events
 from nornir_stack.tasks.galera.backups.markers import RestoreMarker
@@ -12,7 +12,6 @@ from nornir_stack.tasks.galera.member.time_limits import RETURN_SECONDS
 from nornir_stack.tasks.galera.setup.lone_member import bootstrap_at_each_start
 from nornir_stack.tasks.galera.steps.checks import health_stage, members_except
 from nornir_stack.tasks.loadbalancer.door import load_balancers
-from nornir_stack.text import join_words
 
 
 @chain("open to clients", hosts=DB)

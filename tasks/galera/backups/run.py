@@ -3,7 +3,7 @@
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Result, Secret, read_script, settings_of, sh
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Secret, format_size, read_script, settings_of, sh
 from nornir_stack.tasks.galera.backups.catalog import DATA, UNFINISHED, cluster_folder
 from nornir_stack.tasks.galera.backups.observe import server_start_id
 from nornir_stack.tasks.galera.backups.origin import record_origin
@@ -26,7 +26,6 @@ from nornir_stack.tasks.system.door import (
     socat_send,
     start_receiver,
 )
-from nornir_stack.text import format_size
 
 UNIT = "nornir-stack-backup"
 _STREAM = "mbstream"

@@ -3,12 +3,11 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from nornir_stack import Survey
+from nornir_stack import Survey, join_words
 from nornir_stack.tasks.galera.client_view.heartbeat import USER, Attempt
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import UNDRAIN, find_schema_change, stalled_members
 from nornir_stack.tasks.loadbalancer.door import HaproxyState, VirtualIpStatus, virtual_ip_problems
-from nornir_stack.text import join_words
 
 _MEMBER_DECLINES = "L7STS 503"  # HAProxy's check has reached the member, which asks for no clients
 

@@ -5,13 +5,12 @@ from dataclasses import dataclass, field
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, Node, Result
+from nornir_stack import DatabaseError, Node, Result, join_words
 from nornir_stack.tasks.galera.comparison.definitions import COLUMNS, compare_definitions
 from nornir_stack.tasks.galera.comparison.readings import Groups, Servers
 from nornir_stack.tasks.galera.comparison.record import read_record
 from nornir_stack.tasks.galera.comparison.rows import Chunk, NoKeyError, Table, compare_chunk, list_chunks, list_tables
 from nornir_stack.tasks.galera.member.declared import get_vendor
-from nornir_stack.text import join_words
 
 _QUICK_CHUNKS = 20  # of all large tables together. They take a few seconds
 _SHOWN = 20

@@ -2,7 +2,7 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, command, read_script, refuse, sh
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, command, join_words, read_script, refuse, sh
 from nornir_stack.tasks.galera.member.datadir import archive_datadir, archive_grastate, set_safe_to_bootstrap
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.disk_space import start_blockers
@@ -28,7 +28,6 @@ from nornir_stack.tasks.galera.planning.member import Member, Position
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget
 from nornir_stack.tasks.galera.planning.stalls import must_be_killed
 from nornir_stack.tasks.loadbalancer.door import check_ports
-from nornir_stack.text import join_words
 
 _KILL_STALE_SST = read_script("kill_stale_sst.sh")
 # An SST keeps the certificates, which belong to the member.

@@ -11,9 +11,8 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import NamedTuple
 
-from nornir_stack import RefusedError
+from nornir_stack import RefusedError, format_size, join_words
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
-from nornir_stack.text import format_size, join_words
 
 
 class Version(NamedTuple):

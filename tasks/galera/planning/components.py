@@ -2,9 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-from nornir_stack import ConnectReason, Survey
+from nornir_stack import ConnectReason, Survey, join_words
 from nornir_stack.tasks.galera.planning.member import Member, Wsrep
-from nornir_stack.text import join_words
 
 NO_MEMBERS = "The inventory has no host with the role 'db'. Add 'groups: [db]' to each member in hosts.yaml."
 

@@ -7,11 +7,10 @@ UUID and seqno, so it would accept that member with its old rows. The other memb
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from nornir_stack import Survey
+from nornir_stack import Survey, join_words
 from nornir_stack.tasks.galera.planning.components import primary_components, unknown_state_problems
 from nornir_stack.tasks.galera.planning.member import Exclusion, Member, Position
 from nornir_stack.tasks.galera.planning.plan import Blocked, Readmit, RecoverPositions
-from nornir_stack.text import join_words
 
 
 def merge_exclusions(exclusions: Iterable[Exclusion]) -> tuple[Exclusion, ...]:

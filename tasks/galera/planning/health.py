@@ -7,7 +7,7 @@ also hold when an interrupted command runs again.
 from collections.abc import Sequence
 from dataclasses import replace
 
-from nornir_stack import Survey
+from nornir_stack import Survey, join_words
 from nornir_stack.tasks.galera.member.client_access import describe_remedy
 from nornir_stack.tasks.galera.planning.alive import alive_problems
 from nornir_stack.tasks.galera.planning.compatibility import newer_donors, parse_version
@@ -15,7 +15,6 @@ from nornir_stack.tasks.galera.planning.components import membership_problems, p
 from nornir_stack.tasks.galera.planning.given_up import given_up_problems
 from nornir_stack.tasks.galera.planning.member import DONOR, SYNCED, Member, Wsrep
 from nornir_stack.tasks.galera.planning.stalls import idle_donor_problem, stop_risks
-from nornir_stack.text import join_words
 
 
 def describe_state(host: str, member: Member) -> str:

@@ -3,11 +3,10 @@
 import re
 from collections.abc import Sequence
 
-from nornir_stack import Survey
+from nornir_stack import Survey, join_words
 from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.member import UNDEFINED, Member
 from nornir_stack.tasks.galera.planning.plan import StartPlan
-from nornir_stack.text import join_words
 
 
 def join_groups(plan: StartPlan, seen: Survey[Member]) -> list[tuple[str, ...]]:

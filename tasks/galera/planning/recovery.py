@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from nornir_stack import Survey
+from nornir_stack import Survey, join_words
 from nornir_stack.tasks.galera.planning.bootstrap import (
     active_members,
     bootstrap_steps,
@@ -38,7 +38,6 @@ from nornir_stack.tasks.galera.planning.plan import (
     Stop,
 )
 from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, full_disks, stall_problems, stalled_members
-from nornir_stack.text import join_words
 
 # From this MariaDB on, pc.bootstrap cannot be set as a provider option while the server runs (MDEV-32800). Where the
 # wsrep-provider plugin is loaded, as in Debian's 11.8, it is a separate variable, which can be set (measured).

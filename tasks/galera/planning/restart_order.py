@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from nornir_stack import RefusedError, Survey
+from nornir_stack import RefusedError, Survey, join_words
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.given_up import given_up_problems
 from nornir_stack.tasks.galera.planning.health import agreement_problems
@@ -11,7 +11,6 @@ from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import stop_risks
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.loadbalancer.door import HaproxyState, haproxy_problems
-from nornir_stack.text import join_words
 
 _SHOWN_PACKAGES = 4
 

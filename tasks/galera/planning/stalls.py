@@ -4,9 +4,8 @@ import itertools
 import re
 from collections.abc import Collection
 
-from nornir_stack import Survey
+from nornir_stack import Survey, join_words
 from nornir_stack.tasks.galera.planning.member import Member, Session
-from nornir_stack.text import join_words
 
 UNDRAIN = "Run galera.drain drained=no --limit db."
 _APPLIER = "system user"

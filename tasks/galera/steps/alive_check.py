@@ -5,7 +5,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, Result, Stage, Survey, bind, settings_of
+from nornir_stack import Check, Node, Result, Stage, Survey, bind, join_words, settings_of
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import DOWN_SECONDS
@@ -15,7 +15,6 @@ from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.steps.checks import members_except
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status
-from nornir_stack.text import join_words
 
 
 def lost_member_stages(lost: Sequence[str], *, confirm: str | None = None) -> list[Stage]:

@@ -5,7 +5,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, RefusedError, Result, Run, Selector, Survey, chain, hosts
+from nornir_stack import Check, Node, RefusedError, Result, Run, Selector, Survey, chain, hosts, join_words
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status, read_member
 from nornir_stack.tasks.galera.planning.health import describe_state, stale_membership_problems
@@ -14,7 +14,6 @@ from nornir_stack.tasks.galera.planning.restart_order import member_survey, writ
 from nornir_stack.tasks.galera.planning.stalls import stall_problems
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
-from nornir_stack.text import join_words
 
 SKIPPED = Selector("skipped", lambda host: bool(host.get("skip")))
 # Load balancers only tell which member takes the writes, so a skipped one is not needed. A skipped member may still run.

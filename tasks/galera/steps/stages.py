@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from nornir_stack import Chain, Check, RefusedError, Result, Run, Stage, Survey, bind, hosts, refuse
+from nornir_stack import Chain, Check, RefusedError, Result, Run, Stage, Survey, bind, hosts, join_words, refuse
 from nornir_stack.execution.chain_parts import Plan
 from nornir_stack.tasks.galera.backups.markers import require_no_unfinished_restore
 from nornir_stack.tasks.galera.member import actions, datadir
@@ -51,7 +51,6 @@ from nornir_stack.tasks.galera.planning.stalls import eviction_blockers
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages, nothing_is_alive
 from nornir_stack.tasks.galera.steps.checks import has_joined, is_ready, members_except
 from nornir_stack.tasks.galera.steps.given_up import share_exclusions
-from nornir_stack.text import join_words
 
 _COMPARE = "galera.member_status --limit db"
 _EXTRA_ROUNDS = 3  # rounds beyond one for each member, before the run gives up

@@ -4,13 +4,12 @@ from collections.abc import Mapping, Sequence
 
 from nornir.core.inventory import Inventory
 
-from nornir_stack import Cluster, role, shell_hosts
+from nornir_stack import Cluster, join_words, role, shell_hosts
 from nornir_stack.tasks.ceph.door import CEPH
 from nornir_stack.tasks.galera.door import DB
 from nornir_stack.tasks.maintenance.outage.note import Outage
 from nornir_stack.tasks.maintenance.patching.state import PatchState
 from nornir_stack.tasks.openstack.door import CONTROLLER, INSTANCES, NodePlan
-from nornir_stack.text import join_words
 
 # These need a majority of their members. Each controller is a member of RabbitMQ and of OVN's databases.
 _CLUSTERS = {"the database cluster": DB | role("arbitrator"), "Ceph": CEPH, "the control plane": CONTROLLER}

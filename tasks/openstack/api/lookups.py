@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterable
 from typing import Any
 
+lazy from openstack.exceptions import DuplicateResource
+
 from nornir_stack import ConnectError, DryRunUnknownError, Node, OpenStackClient, RefusedError
 
 
@@ -49,8 +51,6 @@ def only_one(found: Iterable[Any], description: str) -> Any:
 
 def find_provider_network(cloud: Any, name: str | None) -> Any:
     """Return a provider network, or None. Any user can give a network this name, but only an admin can make it external."""
-    from openstack.exceptions import DuplicateResource  # noqa: PLC0415  an extra
-
     try:
         return cloud.network.find_network(name)
     except DuplicateResource:
@@ -65,8 +65,6 @@ def list_servers(cloud: Any, **filters: str) -> list[Any]:
 
 def find_image(cloud: Any, name: str, project: str = "") -> Any:
     """Return an image, or None. Of several with this name, only public images count, and those of the project with this ID."""
-    from openstack.exceptions import DuplicateResource  # noqa: PLC0415  an extra
-
     try:
         return cloud.image.find_image(name)
     except DuplicateResource:

@@ -4,14 +4,13 @@ from collections.abc import Callable, Collection, Sequence
 
 from nornir.core.inventory import Host
 
-from nornir_stack import Run, bind, hosts
+from nornir_stack import Run, bind, hosts, join_words
 from nornir_stack.tasks.openstack.audit import guide, reach
 from nornir_stack.tasks.openstack.audit.listeners import find_undeclared, read_listeners
 from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.topology import CONTROLLER, is_own_cloud
 from nornir_stack.tasks.system.door import Finding, unchecked_hosts
-from nornir_stack.text import join_words
 
 
 def audit_cloud(run: Run, findings: list[Finding], known_ports: Callable[[Host], Collection[int]]) -> list[str]:

@@ -10,14 +10,13 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, read_script, sh
+from nornir_stack import Node, Result, join_words, read_script, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.security.permissions import DASHBOARD_SETTINGS, read_permissions, wanted_permissions
 from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.tasks.system.door import Finding
-from nornir_stack.text import join_words
 
 Option = Callable[[str, str, str], str]  # section, name and default, to the value in lower case
 _LISTS = {"keystone": "Identity", "nova": "Compute", "cinder": "Block", "glance": "Image", "neutron": "Neutron"}

@@ -9,9 +9,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import Literal
 
-from nornir_stack import RefusedError
+from nornir_stack import RefusedError, format_size
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.text import format_size
 
 type Step = Literal["stop", "dump", "verify", "drop", "restore", "start", "done"]
 type Phase = Literal["", "stopped", "dumped", "verified", "dropping", "restoring", "restored", "finished"]

@@ -4,9 +4,8 @@ from collections.abc import Collection
 
 from nornir.core.inventory import Inventory
 
-from nornir_stack import UsageError, role, settings_of
+from nornir_stack import UsageError, join_words, role, settings_of
 from nornir_stack.settings import Settings
-from nornir_stack.text import join_words
 
 CLOUD = role("cloud")
 INSTANCES = role("instance")  # hosts that run in this cloud, so its own services cannot need them

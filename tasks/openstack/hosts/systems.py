@@ -8,11 +8,10 @@ from collections.abc import Mapping
 from nornir.core.inventory import Host
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, Selector, settings_of
+from nornir_stack import Node, RefusedError, Result, Run, Selector, join_words, settings_of
 from nornir_stack.tasks.openstack.settings import CinderSettings, SwiftSettings
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.system.door import read_facts
-from nornir_stack.text import join_words
 
 SYSTEM, SUITE = ("debian", "13"), "trixie"
 

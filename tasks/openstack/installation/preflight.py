@@ -5,7 +5,7 @@ from ipaddress import ip_address
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Run, Selector, bind, hosts, settings_of
+from nornir_stack import Node, Result, Run, Selector, bind, hosts, join_words, settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.loadbalancer.door import require_vrrp_secrets
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
@@ -18,7 +18,6 @@ from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, Topology, get_topology
 from nornir_stack.tasks.system.door import RECORD, require_strong
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, HypervisorSettings, VmSettings, machine_of, tied_network_blockers
-from nornir_stack.text import join_words
 
 
 def check_cloud(run: Run) -> None:

@@ -5,12 +5,11 @@ from ipaddress import ip_address
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Selector, Survey, find_open_ports, hosts, settings_of
+from nornir_stack import Node, Result, Selector, Survey, find_open_ports, hosts, join_words, settings_of
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.networking.door import UplinkSettings
 from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
 from nornir_stack.tasks.vm.door import HYPERVISORS
-from nornir_stack.text import join_words
 
 _HTTPS_PORT = 443
 

@@ -4,13 +4,12 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import ip_interface
 
-from nornir_stack import RefusedError, Survey
+from nornir_stack import RefusedError, Survey, join_words
 from nornir_stack.tasks.openstack.api.http_probe import ProbeResult, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, CatalogService, Endpoint
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import NO_ACCOUNT, check_path, probe_url, split_path
 from nornir_stack.tasks.openstack.keystone.service_address import find_base_url, is_loopback, is_url, join_url
 from nornir_stack.tasks.openstack.service_probe import PORTS, HostServices
-from nornir_stack.text import join_words
 
 INTERFACES = ("public", "internal", "admin")
 # Types in the catalog, and the kind of service that answers there (service-types-authority, aliases).

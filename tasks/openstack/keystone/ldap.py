@@ -6,6 +6,9 @@ from typing import Any
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
+lazy from keystoneauth1.exceptions import HttpError
+lazy from keystoneauth1.identity.v3 import Password
+lazy from openstack.exceptions import HttpException
 
 from nornir_stack import (
     Check,
@@ -272,8 +275,6 @@ def _find_unit(task: Task, node: Node) -> str:
 
 
 def _check_domain(cloud: Any, name: str, test_user: TestUser | None) -> DomainCheck:
-    from openstack.exceptions import HttpException  # noqa: PLC0415  an extra
-
     found = _find_domain(cloud, name)
     if found is None:
         return DomainCheck(None, why="the domain does not exist")
@@ -289,9 +290,6 @@ def _check_domain(cloud: Any, name: str, test_user: TestUser | None) -> DomainCh
 
 def log_in(cloud: Any, domain: str, user: TestUser) -> str:
     """Log in as a user of a domain, and return Keystone's error, or an empty text."""
-    from keystoneauth1.exceptions import HttpError  # noqa: PLC0415  an extra
-    from keystoneauth1.identity.v3 import Password  # noqa: PLC0415  an extra
-
     url = str(cloud.config.config["auth"]["auth_url"]).rstrip("/").removesuffix("/v3")
     login = Password(
         f"{url}/v3",

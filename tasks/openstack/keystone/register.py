@@ -6,13 +6,14 @@ from typing import Any
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
+lazy from keystoneauth1.exceptions import Unauthorized
+lazy from keystoneauth1.identity.v3 import Password
 
-from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, Result
+from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, Result, join_words
 from nornir_stack.tasks.openstack.api.lookups import find_project, read_cloud
 from nornir_stack.tasks.openstack.keystone.endpoint_check import INTERFACES
 from nornir_stack.tasks.openstack.services.swift import RESELLER_ROLE, SWIFT
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.text import join_words
 
 PROJECT = "service"
 # Neutron lets only the role `service` bind ports for Nova since its release 2023.2. Older releases of Keystone do not have that role.
@@ -192,9 +193,6 @@ def _read_state(cloud: Any, topology: Topology, entries: tuple[ServiceEntry, ...
 
 def _can_log_in(cloud: Any, topology: Topology, user: str) -> bool:
     """Return whether the user can log in with the declared password. Keystone does not reveal the stored one."""
-    from keystoneauth1.exceptions import Unauthorized  # noqa: PLC0415  an extra
-    from keystoneauth1.identity.v3 import Password  # noqa: PLC0415  an extra
-
     login = Password(
         f"{topology.keystone_url}/v3",
         username=user,

@@ -3,10 +3,9 @@
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_interface
 
-from nornir_stack import RefusedError, Survey, UsageError
+from nornir_stack import RefusedError, Survey, UsageError, join_words
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, parse_base_url
 from nornir_stack.tasks.openstack.service_probe import HostServices, ListeningService, reachable_addresses
-from nornir_stack.text import join_words
 from nornir_stack.values import as_address
 
 

@@ -4,6 +4,8 @@ from functools import partial
 from typing import Any
 
 from nornir.core.task import Task
+lazy from keystoneauth1.exceptions.connection import SSLError
+lazy from openstack.exceptions import HttpException
 
 from nornir_stack import (
     Check,
@@ -188,9 +190,6 @@ def explain_console_error(message: str, host: str) -> str:
 
 
 def _open_console(cloud: Any, *, server: str, host: str, check_spice: bool, needs_trust: bool) -> str:
-    from keystoneauth1.exceptions.connection import SSLError  # noqa: PLC0415  an extra
-    from openstack.exceptions import HttpException  # noqa: PLC0415  an extra
-
     try:
         url = str(cloud.compute.create_console(server, "spice-html5")["url"])
     except HttpException as error:

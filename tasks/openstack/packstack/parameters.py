@@ -12,8 +12,7 @@ from typing import Annotated
 
 from pydantic import BeforeValidator, Strict
 
-from nornir_stack import Secret, UsageError
-from nornir_stack.settings import Line
+from nornir_stack import Line, Secret, UsageError
 from nornir_stack.text import did_you_mean
 from nornir_stack.values import parse_port
 

@@ -12,6 +12,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
+lazy from keystoneauth1.exceptions.connection import SSLError
 
 from nornir_stack import BoundTask, Node, RefusedError, Result, Run, Secret, bind, chain, hosts
 from nornir_stack.tasks.openstack.api.lookups import read_cloud
@@ -159,8 +160,6 @@ def check_client(task: Task) -> Result[None]:
 
 
 def _client_problem(cloud: Any, *, topology: Topology) -> str:
-    from keystoneauth1.exceptions.connection import SSLError  # noqa: PLC0415  an extra
-
     site = f"https://{topology.public_host}"
     login = cloud.config.config["auth"].get("auth_url", "").startswith(f"{site}/")
     if login or _uses_public_endpoints(cloud):

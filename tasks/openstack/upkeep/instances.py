@@ -6,7 +6,7 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind
+from nornir_stack import Check, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, join_words
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.nova.manage_nodes import drain_node
 from nornir_stack.tasks.openstack.nova.nodes.migrate import disable_node, enable_node
@@ -18,7 +18,6 @@ from nornir_stack.tasks.openstack.nova.nodes.node_status import (
     join_names,
     list_compute_nodes,
 )
-from nornir_stack.text import join_words
 
 # An instance with one of these has no process that a reboot would end.
 _OFF = frozenset({"SHUTOFF", "SUSPENDED", "SHELVED", "SHELVED_OFFLOADED", "ERROR"})

@@ -7,7 +7,7 @@ from functools import partial
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, Result, Selector, Survey, UsageError, hosts
+from nornir_stack import Check, Node, Result, Selector, Survey, UsageError, hosts, join_words
 from nornir_stack.tasks.ceph.door import count_copies, is_full, osd_problems, read_state
 from nornir_stack.tasks.galera.door import member_status
 from nornir_stack.tasks.loadbalancer.door import backend_status, virtual_ip_status
@@ -36,7 +36,6 @@ from nornir_stack.tasks.openstack.upkeep.cloud_parts import Part, part_problems
 from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
 from nornir_stack.tasks.system.door import list_running
 from nornir_stack.tasks.vm.door import machine_of
-from nornir_stack.text import join_words
 
 VIRTUAL_IPS, APIS, DATABASE, MESSAGES = "virtual IPs", "APIs", "database", "messages"
 NETWORKS, GATEWAYS, INSTANCES, DISKS, OBJECTS = "networks", "gateways", "compute", "disks", "objects"

@@ -5,13 +5,12 @@ from typing import NoReturn
 
 from nornir.core.task import Task
 
-from nornir_stack import CommandError, LaterFormatError, Node, RefusedError, Result, Run, bind, hosts
+from nornir_stack import CommandError, LaterFormatError, Node, RefusedError, Result, Run, bind, hosts, join_words
 from nornir_stack.tasks.site.backups.catalog import DATABASES, MANIFEST, SEAL, Backup, StoreContents
 from nornir_stack.tasks.site.backups.files import database_backup_problem
 from nornir_stack.tasks.site.backups.host_state import HostState
 from nornir_stack.tasks.site.backups.store import Store, read_manifest, read_part
 from nornir_stack.tasks.system.door import DAY_SECONDS
-from nornir_stack.text import join_words
 
 
 def loss_problems(store: Store, contents: StoreContents, states: Mapping[str, HostState]) -> list[str]:

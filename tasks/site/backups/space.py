@@ -6,11 +6,10 @@ from collections.abc import Collection
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Run
+from nornir_stack import Node, Result, Run, format_size
 from nornir_stack.tasks.openstack.door import POOLS
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import Store, get_store, read_from, store_contents
-from nornir_stack.text import format_size
 
 _RESERVE = 2 << 30  # bytes, for what has changed on the disks that the store knows, and for the host itself
 _MEASURE_SECONDS = 900.0

@@ -5,10 +5,9 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, read_script, settings_of, sh
+from nornir_stack import Node, Result, format_size, read_script, settings_of, sh
 from nornir_stack.tasks.ceph.door import CEPH, FREE_PERCENT, SMALLEST_OSD, Ceph
 from nornir_stack.tasks.vm.door import PlannedFile, plan_disk_files
-from nornir_stack.text import format_size
 
 _READ = read_script("read_space.sh")
 _CEPH_FOLDER = "/var/lib/ceph/osd"

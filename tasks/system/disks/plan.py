@@ -4,8 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from nornir_stack import RefusedError
-from nornir_stack.settings import Size
+from nornir_stack import RefusedError, Size
 from nornir_stack.tasks.system.disks import fstab
 from nornir_stack.tasks.system.disks.state import Disk, MountState, Partition, partition_path
 from nornir_stack.text import require_confirmation

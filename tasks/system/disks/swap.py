@@ -6,8 +6,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, command, parses_arguments, read_script, sh
-from nornir_stack.settings import Size
+from nornir_stack import Node, RefusedError, Result, Size, UsageError, command, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.disks import fstab
 from nornir_stack.tasks.system.disks.keep_mounts import keep_mounts
 from nornir_stack.text import parse_pairs

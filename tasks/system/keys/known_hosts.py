@@ -9,6 +9,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from nornir.core.inventory import Host
+lazy from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+lazy from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from nornir_stack import Node, RefusedError, Secret, login_parameters
 from nornir_stack.inventory import learned_keys_file
@@ -21,14 +23,6 @@ _HASHED_NAME = re.compile(r"\|1\|([A-Za-z0-9+/]{27}=)\|([A-Za-z0-9+/]{27}=)")
 
 def generate_host_key() -> tuple[Secret, str]:
     """Generate a host key. Return the private key for sshd, and the public key for known_hosts."""
-    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey  # noqa: PLC0415  slow to import
-    from cryptography.hazmat.primitives.serialization import (  # noqa: PLC0415
-        Encoding,
-        NoEncryption,
-        PrivateFormat,
-        PublicFormat,
-    )
-
     key = Ed25519PrivateKey.generate()
     private = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()).decode()
     return Secret(literal=private), key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()

@@ -1,21 +1,26 @@
 """Volumes in the storage pools of a hypervisor: create, enlarge, copy and delete them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
-from nornir_stack import LibvirtClient, Node, RefusedError
-from nornir_stack.settings import Size
+lazy from libvirt import (
+    VIR_CONNECT_LIST_DOMAINS_ACTIVE,
+    VIR_CONNECT_LIST_STORAGE_POOLS_ACTIVE,
+    VIR_DOMAIN_BLOCK_RESIZE_BYTES,
+    VIR_ERR_NO_STORAGE_VOL,
+    VIR_STORAGE_VOL_GET_PHYSICAL,
+    libvirtError,
+    virConnect,
+    virStoragePool,
+    virStorageVol,
+)
+
+from nornir_stack import LibvirtClient, Node, RefusedError, Size
 from nornir_stack.tasks.system.door import observe
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths, read_domain_xml
-
-if TYPE_CHECKING:
-    from libvirt import virConnect, virStoragePool, virStorageVol
 
 _SECTOR = 512
 
@@ -91,22 +96,18 @@ def map_volumes[T](link: virConnect, query: Callable[[virStorageVol], T]) -> lis
 
 def _query_volumes[T](pool: virStoragePool, query: Callable[[virStorageVol], T]) -> list[T]:
     """Skip volumes that disappear meanwhile. Other programs create temporary files in the folder of a pool."""
-    import libvirt  # noqa: PLC0415  an extra
-
     found = []
     for each in pool.listAllVolumes():
         try:
             found.append(query(each))
-        except libvirt.libvirtError as error:
-            if error.get_error_code() != libvirt.VIR_ERR_NO_STORAGE_VOL:
+        except libvirtError as error:
+            if error.get_error_code() != VIR_ERR_NO_STORAGE_VOL:
                 raise
     return found
 
 
 def _active_pools(link: virConnect) -> list[virStoragePool]:
-    import libvirt  # noqa: PLC0415  an extra
-
-    return list(link.listAllStoragePools(libvirt.VIR_CONNECT_LIST_STORAGE_POOLS_ACTIVE))
+    return list(link.listAllStoragePools(VIR_CONNECT_LIST_STORAGE_POOLS_ACTIVE))
 
 
 def backing_files(link: virConnect) -> set[str]:
@@ -179,15 +180,13 @@ def stream_copy(source: virConnect, path: str, target: virConnect, pool: str, vo
         pool: A pool there, of the same type.
         volume_name: The name of the copy. A volume of this name is the rest of an earlier attempt, and is deleted first.
     """
-    import libvirt  # noqa: PLC0415  an extra
-
     old = source.storageVolLookupByPath(path)
     there = target.storagePoolLookupByName(pool)
     there.refresh()
     for rest in there.listAllVolumes():
         if rest.name() == volume_name:
             rest.delete()
-    length = old.infoFlags(libvirt.VIR_STORAGE_VOL_GET_PHYSICAL)[2]
+    length = old.infoFlags(VIR_STORAGE_VOL_GET_PHYSICAL)[2]
     logical = parse_xml(there.XMLDesc()).get("type") == "logical"
     new = there.createXML(volume_xml(VolumeSpec(pool, volume_name, Size(length), logical, exact_name=True)))
     down, up = source.newStream(), target.newStream()
@@ -201,7 +200,7 @@ def stream_copy(source: virConnect, path: str, target: virConnect, pool: str, vo
         up.finish()
     except BaseException:  # also on Ctrl-C, as above
         for stream in (down, up):
-            with suppress(libvirt.libvirtError):
+            with suppress(libvirtError):
                 stream.abort()
         new.delete()
         raise
@@ -266,10 +265,8 @@ def enlarge(node: Node, spec: VolumeSpec, volume: Volume, vm: str) -> None:
         node.change("lvextend", "--size", f"{size}b", volume.path, description=description)
 
     def resize(link: virConnect) -> None:
-        import libvirt  # noqa: PLC0415  an extra
-
         if users:  # only the QEMU of the VM may write to the file
-            link.lookupByName(vm).blockResize(volume.path, size, libvirt.VIR_DOMAIN_BLOCK_RESIZE_BYTES)
+            link.lookupByName(vm).blockResize(volume.path, size, VIR_DOMAIN_BLOCK_RESIZE_BYTES)
         else:
             link.storageVolLookupByPath(volume.path).resize(size)
 
@@ -286,7 +283,5 @@ def _extent(node: Node, path: str) -> int:
 
 
 def _vms_using(link: virConnect, path: str) -> list[str]:
-    import libvirt  # noqa: PLC0415  an extra
-
-    running = link.listAllDomains(libvirt.VIR_CONNECT_LIST_DOMAINS_ACTIVE)
+    running = link.listAllDomains(VIR_CONNECT_LIST_DOMAINS_ACTIVE)
     return [each.name() for each in running if path in disk_paths(read_domain_xml(link, each))]

@@ -2,8 +2,7 @@
 
 from nornir.core.inventory import Host, Inventory
 
-from nornir_stack import settings_of
-from nornir_stack.settings import Size
+from nornir_stack import Size, settings_of
 from nornir_stack.tasks.vm.disks.volumes import VolumeSpec
 from nornir_stack.tasks.vm.guest.naming import volume_of
 from nornir_stack.tasks.vm.hypervisor import capacity

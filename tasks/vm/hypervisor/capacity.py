@@ -1,18 +1,12 @@
 """The capacity of a hypervisor, and the sizes of VMs by role."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from nornir_stack import RefusedError
-from nornir_stack.settings import Size
+lazy from libvirt import virConnect
+
+from nornir_stack import RefusedError, Size, format_size
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
-from nornir_stack.text import format_size
-
-if TYPE_CHECKING:
-    from libvirt import virConnect
 
 # Virtual CPUs for each CPU of the hypervisor. Nova has an option of this name.
 CPU_ALLOCATION_RATIO = 2

@@ -1,12 +1,19 @@
 """Describe what runs on a hypervisor as settings of the inventory. Nothing is declared that `vm.deploy` would change."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_interface
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
+
+lazy from libvirt import (
+    VIR_DOMAIN_INTERFACE_ADDRESSES_SRC_ARP,
+    VIR_DOMAIN_INTERFACE_ADDRESSES_SRC_LEASE,
+    VIR_IP_ADDR_TYPE_IPV4,
+    libvirtError,
+    virConnect,
+    virDomain,
+)
 
 from nornir_stack import RefusedError
 from nornir_stack.inventory import Network
@@ -19,10 +26,6 @@ from nornir_stack.tasks.vm.lifecycle import read_domains
 from nornir_stack.tasks.vm.networks import NetworkStatus, read_network
 from nornir_stack.tasks.vm.pools import pool_xml, read_pools
 from nornir_stack.tasks.vm.settings import HypervisorSettings, Pool, VirtualNetwork
-
-if TYPE_CHECKING:
-    from libvirt import virConnect, virDomain
-
 
 _MODES = ("isolated", "nat", "route", "bridge")
 
@@ -107,12 +110,10 @@ def describe_pool(name: str, config: str, active: bool, autostart: bool) -> Pool
 
 def _address(domain: virDomain) -> str:
     """Return an IPv4 address of a running VM, or ''. libvirt knows it from its own DHCP, or from the traffic of the VM."""
-    import libvirt  # noqa: PLC0415  an extra
-
-    for source in (libvirt.VIR_DOMAIN_INTERFACE_ADDRESSES_SRC_LEASE, libvirt.VIR_DOMAIN_INTERFACE_ADDRESSES_SRC_ARP):
-        with suppress(libvirt.libvirtError):
+    for source in (VIR_DOMAIN_INTERFACE_ADDRESSES_SRC_LEASE, VIR_DOMAIN_INTERFACE_ADDRESSES_SRC_ARP):
+        with suppress(libvirtError):
             for nic in domain.interfaceAddresses(source).values():
                 for each in nic["addrs"] or ():
-                    if each["type"] == libvirt.VIR_IP_ADDR_TYPE_IPV4:
+                    if each["type"] == VIR_IP_ADDR_TYPE_IPV4:
                         return str(each["addr"])
     return ""

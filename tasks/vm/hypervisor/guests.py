@@ -4,9 +4,8 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, sh
+from nornir_stack import Node, RefusedError, Result, join_words, read_script, sh
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
-from nornir_stack.text import join_words
 
 LIST_VMS = ASK_LIBVIRT + read_script("list_vms.sh")
 _VIRSH = ("virsh", "-q", "-c", "qemu:///system")

@@ -1,23 +1,19 @@
 """The XML of VMs, which libvirt calls domains: write it, read facts from it, and change it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib.resources import files
-from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
 from jinja2 import Environment, StrictUndefined
+lazy from libvirt import libvirtError, virConnect, virDomain
+lazy from markupsafe import Markup
 
 from nornir_stack import RefusedError
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.vm.guest.naming import is_nova_name, mac_of
 from nornir_stack.tasks.vm.hypervisor.capacity import Reservation, Sizes
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
-
-if TYPE_CHECKING:
-    from libvirt import virConnect, virDomain
 
 # The metadata of every VM that this library creates. It stays the same, or existing VMs are no longer recognized.
 NAMESPACE = "https://nornir-stack.example/machine"
@@ -128,8 +124,6 @@ def domain_xml(spec: DomainSpec) -> str:
     template = files("nornir_stack.tasks.vm").joinpath("templates/domain.xml").read_text(encoding="utf-8")
     environment = Environment(undefined=StrictUndefined, autoescape=True)
     # NICs and disks are XML already.
-    from markupsafe import Markup  # noqa: PLC0415  comes with jinja2
-
     disks = [disk_xml(disk, _target(number)) for number, disk in enumerate(spec.disks)]
     nics = [nic_xml(spec.name, network) for network in spec.nics]
     return environment.from_string(template).render(
@@ -258,14 +252,12 @@ def pools_of(xml: str) -> set[str]:
 
 def _volume_path(link: virConnect, pool_name: str, volume: str) -> str:
     """Return the path of a volume, even if its pool does not run. Return '' if libvirt does not have the pool."""
-    import libvirt  # noqa: PLC0415  an extra
-
     pool = next((each for each in link.listAllStoragePools() if each.name() == pool_name), None)
     if pool is None:
         return ""
     try:
         return str(pool.storageVolLookupByName(volume).path())
-    except libvirt.libvirtError:
+    except libvirtError:
         return f"{parse_xml(pool.XMLDesc()).findtext('target/path', '')}/{volume}"
 
 

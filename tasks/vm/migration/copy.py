@@ -1,13 +1,11 @@
 """Copy a VM that is off from another hypervisor, check the copies, and define and start it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from nornir.core.task import Task
+lazy from libvirt import VIR_DOMAIN_XML_INACTIVE, VIR_DOMAIN_XML_SECURE, virConnect
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, command, read_script, settings_of, sh
 from nornir_stack.tasks.system.door import add_known_host, observe
@@ -18,9 +16,6 @@ from nornir_stack.tasks.vm.migration.manifest import CHECKSUM_SECONDS, CHECKSUMS
 from nornir_stack.tasks.vm.migration.preflight import PARTIAL_SUFFIX, check_resources, target_path, target_pool
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings
-
-if TYPE_CHECKING:
-    from libvirt import virConnect
 
 _UNCOMMITTED = 'suffix=$1; shift; for path; do [ -e "$path" ] && [ ! -e "$path$suffix" ] || echo "$path"; done'
 _COMMIT = read_script("commit_copies.sh")
@@ -86,9 +81,7 @@ def import_vm(task: Task, *, vm: str, source: str, manifest: Manifest) -> Result
 
 
 def _full_definition(link: virConnect, vm: str) -> str:
-    import libvirt  # noqa: PLC0415  an extra
-
-    return read_domain_xml(link, link.lookupByName(vm), libvirt.VIR_DOMAIN_XML_INACTIVE | libvirt.VIR_DOMAIN_XML_SECURE)
+    return read_domain_xml(link, link.lookupByName(vm), VIR_DOMAIN_XML_INACTIVE | VIR_DOMAIN_XML_SECURE)
 
 
 def migration_id(manifest: Manifest) -> str:

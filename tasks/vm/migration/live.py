@@ -1,13 +1,19 @@
 """Migrate a VM while it runs. Both hypervisors must have its disks on shared storage."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from nornir.core.inventory import Host
 from nornir.core.task import Task
+lazy from libvirt import (
+    VIR_MIGRATE_AUTO_CONVERGE,
+    VIR_MIGRATE_LIVE,
+    VIR_MIGRATE_PARAM_URI,
+    VIR_MIGRATE_PERSIST_DEST,
+    VIR_MIGRATE_UNDEFINE_SOURCE,
+    VIR_MIGRATE_UNSAFE,
+    virConnect,
+)
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, Survey, bind, hosts, sh
 from nornir_stack.tasks.system.door import ssh_check
@@ -20,9 +26,6 @@ from nornir_stack.tasks.vm.migration.manifest import STAMP_FORMAT
 from nornir_stack.tasks.vm.migration.preflight import check_resources
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.text import url_host
-
-if TYPE_CHECKING:
-    from libvirt import virConnect
 
 
 @dataclass(frozen=True)
@@ -142,14 +145,12 @@ def migration_uri(host: Host) -> str:
 
 
 def _migrate(source: virConnect, target: virConnect, vm: str, uri: str) -> None:
-    import libvirt  # noqa: PLC0415  an extra
-
     flags = (
-        libvirt.VIR_MIGRATE_LIVE
-        | libvirt.VIR_MIGRATE_PERSIST_DEST
-        | libvirt.VIR_MIGRATE_UNDEFINE_SOURCE  # two definitions could start two VMs on one disk
-        | libvirt.VIR_MIGRATE_AUTO_CONVERGE
+        VIR_MIGRATE_LIVE
+        | VIR_MIGRATE_PERSIST_DEST
+        | VIR_MIGRATE_UNDEFINE_SOURCE  # two definitions could start two VMs on one disk
+        | VIR_MIGRATE_AUTO_CONVERGE
         # libvirt recognizes shared storage only by the type of the file system. `file_problems` has checked the files.
-        | libvirt.VIR_MIGRATE_UNSAFE
+        | VIR_MIGRATE_UNSAFE
     )
-    source.lookupByName(vm).migrate3(target, {libvirt.VIR_MIGRATE_PARAM_URI: uri} if uri else {}, flags)
+    source.lookupByName(vm).migrate3(target, {VIR_MIGRATE_PARAM_URI: uri} if uri else {}, flags)

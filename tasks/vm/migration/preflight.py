@@ -1,13 +1,11 @@
 """Check, before anything is stopped or copied, whether a VM can migrate to another hypervisor."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 from xml.etree import ElementTree as ET
 
 from nornir.core.task import Task
+lazy from libvirt import VIR_STORAGE_VOL_GET_PHYSICAL, virConnect
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.vm.disks.volumes import map_volumes
@@ -28,9 +26,6 @@ from nornir_stack.tasks.vm.lifecycle import extra_state, get_domain, read_domain
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import HypervisorSettings, VmSettings
 from nornir_stack.text import did_you_mean, format_size
-
-if TYPE_CHECKING:
-    from libvirt import virConnect
 
 # The end of a copy's name until its checksum is correct.
 PARTIAL_SUFFIX = ".nornir-stack-moving"
@@ -96,8 +91,6 @@ def source_problems(config: str, extra: Sequence[str]) -> list[str]:
 
 def _file_sizes(link: virConnect, paths: Iterable[str]) -> tuple[dict[str, int], list[str], list[str]]:
     """Return the sizes of volumes and of their backing files, the paths in no pool, and the backing files."""
-    import libvirt  # noqa: PLC0415  an extra
-
     volumes = dict(map_volumes(link, lambda each: (each.path(), each)))
     sizes: dict[str, int] = {}
     unknown: list[str] = []
@@ -110,7 +103,7 @@ def _file_sizes(link: virConnect, paths: Iterable[str]) -> tuple[dict[str, int],
         if path not in volumes:
             unknown.append(path)
             continue
-        sizes[path] = volumes[path].infoFlags(libvirt.VIR_STORAGE_VOL_GET_PHYSICAL)[2]
+        sizes[path] = volumes[path].infoFlags(VIR_STORAGE_VOL_GET_PHYSICAL)[2]
         if backing := parse_xml(volumes[path].XMLDesc()).findtext("backingStore/path"):
             backings.append(backing)
             todo.append(backing)

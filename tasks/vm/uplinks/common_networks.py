@@ -5,12 +5,11 @@ from collections.abc import Mapping
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Survey, settings_of
+from nornir_stack import Node, Result, Survey, join_words, settings_of
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.networking.door import UplinkSettings
 from nornir_stack.tasks.vm.hypervisor.network_check import find_neighbours
 from nornir_stack.tasks.vm.settings import HYPERVISORS, VMS, HypervisorSettings, VmSettings
-from nornir_stack.text import join_words
 
 _FROM_NAT = (
     "Their public addresses cannot move to a bridged uplink. Begin a new cloud with `init --cloud` on a block of your LAN."

@@ -7,6 +7,7 @@ from typing import Any
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
+lazy from openstack.exceptions import raise_from_response
 
 from nornir_stack import Node, OpenStackClient, Result
 from nornir_stack.tasks.openstack.api.lookups import list_servers
@@ -214,8 +215,6 @@ def get_json(service: Any, path: str, microversion: str | None = None, default: 
 
 def raise_for_status(response: Any) -> Any:
     """Return the response, or raise openstacksdk's HttpException if it is an error."""
-    from openstack.exceptions import raise_from_response  # noqa: PLC0415  an extra
-
     raise_from_response(response)
     return response
 
