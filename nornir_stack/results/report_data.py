@@ -16,7 +16,7 @@ from nornir_stack.errors import UsageError
 from nornir_stack.redaction.masking import redact_fields
 from nornir_stack.results.plain_data import to_plain_data
 from nornir_stack.results.status import Status, worst_status
-from nornir_stack.results.task_result import Result, function_name
+from nornir_stack.results.task_result import Result, function_name, is_same_task
 
 REPORT_VERSION = 1
 
@@ -208,7 +208,7 @@ class ReportData:
         for stage in reversed(self.stages):
             for report in stage.hosts:
                 for done in reversed(report.tasks):
-                    if report.host == host and done.function == wanted and not done.status.is_failure:
+                    if report.host == host and is_same_task(done.function, wanted) and not done.status.is_failure:
                         return cast("T", done.value)
         raise UsageError(f"{wanted} has no value for host '{host}' in this report.")
 

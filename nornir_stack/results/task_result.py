@@ -1,6 +1,7 @@
 """What a task returns."""
 
 from collections.abc import Callable
+from importlib import import_module
 from typing import Any
 
 from nornir.core.inventory import Host
@@ -52,3 +53,16 @@ class Result[T](NornirResult):
 def function_name(task: Callable[..., Any]) -> str:
     """Return the name of a task function in reports: module and name."""
     return f"{getattr(task, '__module__', '')}.{getattr(task, '__qualname__', repr(task))}"
+
+
+def is_same_task(recorded: str, wanted: str) -> bool:
+    """Compare two results of `function_name`. Since a report was stored, a task of the library may have moved within its domain."""
+    if recorded == wanted:
+        return True
+    old, new = recorded.split("."), wanted.split(".")
+    if not wanted.startswith("nornir_stack.tasks.") or old[:3] != new[:3] or old[-1] != new[-1]:
+        return False
+    try:
+        return not hasattr(import_module(recorded.rpartition(".")[0]), old[-1])  # otherwise it is another task of that name
+    except ModuleNotFoundError:
+        return True

@@ -17,6 +17,8 @@ from nornir_stack.results.report_data import Attempt, HostReport, StageReport, T
 from nornir_stack.results.status import Status, worst_status
 from nornir_stack.results.task_result import Result, function_name
 from nornir_stack.secret import Secret
+from nornir_stack.tasks import openstack, system
+from nornir_stack.tasks.vm.deploy_uplinks import uplink_rules
 
 
 @dataclasses.dataclass(frozen=True)
@@ -96,6 +98,21 @@ def test_a_value_is_found_by_task_and_host() -> None:
     assert report.value(observe, "db1") == Member("Synced")
     with pytest.raises(UsageError, match="has no value for host 'db2'"):
         report.value(observe, "db2")
+
+
+def test_a_stored_value_is_found_after_its_task_has_moved() -> None:
+    """The names are those in the reports of release 0.1.0. A namesake in another place is a different task."""
+
+    def stored(function: str) -> Report:
+        task = TaskReport("task", Status.OK, function=f"nornir_stack.tasks.{function}", value="found")
+        stage = StageReport("s", "stage", Status.OK, (HostReport("db1", Status.OK, tasks=(task,)),))
+        return Report.from_json(Report("c", "r", stages=(stage,)).to_json())
+
+    assert stored("system.services.service_status").value(system.service_status, "db1") == "found"
+    assert stored("vm.uplinks.uplink_rules").value(uplink_rules, "db1") == "found"  # that module is now a folder
+    for other in ("system.services.service_status", "openstack.cinder.volume_node.service_status", "openstack.gone.other"):
+        with pytest.raises(UsageError, match="has no value"):
+            stored(other).value(openstack.service_status, "db1")
 
 
 def test_stages_and_hosts_are_read_by_name() -> None:
