@@ -45,7 +45,9 @@ if TYPE_CHECKING:
     from tests.guards.mutants import Mutant
 
 _HANG_SECONDS = 60  # for one test. A mutant that makes it hang is killed
-_CHANGES_A_HOST = re.compile(r"\b(change|write_file|remove_file|edit_lines|edit_ini|run_task|apply_with_rollback)\(")
+_CHANGES_A_HOST = re.compile(
+    r"\b(change|write_file|write_own_file|write_drop_in|remove_file|edit_lines|edit_ini|run_task|apply_with_rollback)\("
+)
 _COLLECTED: list[pytest.Item] = []  # forked processes inherit the tests, which cannot be pickled
 
 

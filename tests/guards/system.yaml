@@ -97,6 +97,8 @@ dangerous:
     danger: Replaces and removes lines of any file.
     tests: [tests/unit/file_tasks/test_text_files.py]
 harmless:
+  tasks/system/files/own_files.py: Only passes a text to `node.write_file`, which has the guards.
+  tasks/system/people/former_users.py: Only adds a line to its own record, and gives the home of a removed user to root.
   tasks/system/keys/derived_ssh_keys.py: Only writes a key that is derived from a secret.
   tasks/system/software/package_file.py: Only passes a transaction to the code of `system.packages`, which has the guards.
   tasks/system/metrics/textfile.py: Only writes its own file of metrics.
