@@ -116,7 +116,7 @@ PARTS = tuple(part for story in GATE.values() for part in story)
 
 CAMPAIGNS = (
     # Mutation, and all cases of the unit tests
-    Proof("guards", program=("tests.guards",)),
+    Proof("mutation", program=("tests.mutation",)),
     Proof(
         "galera-rules",
         ("tests/unit/galera/test_all_states.py", "tests/unit/galera/test_interruptions.py"),

@@ -1,4 +1,4 @@
-"""The places that can destroy data, stop a service, bootstrap or cut a connection, and the tests that guard them.
+"""The places that can destroy data, stop a service, bootstrap or cut a connection, and the tests of their checks.
 
 Each YAML file of this folder lists the modules of one domain:
 
@@ -7,7 +7,7 @@ Each YAML file of this folder lists the modules of one domain:
         danger: Deletes expired backups.
         tests: [tests/unit/galera/test_backup_guards.py]
         rules: [is_expired]              # functions that only decide. Each of their conditions is mutated
-        survivors:                       # mutants that no test can notice, as `python -m tests.guards` prints them
+        survivors:                       # mutants that no test can notice, as `python -m tests.mutation` prints them
           "expire: always: if expired": The command does nothing without arguments.
     harmless:
       tasks/web/server/table.py: Only creates a table that is missing.
@@ -23,7 +23,7 @@ from ruamel.yaml import YAML
 
 @dataclass(frozen=True)
 class DangerousModule:
-    """A module with guards.
+    """A module with safety checks.
 
     Attributes:
         path: From the top of the checkout.

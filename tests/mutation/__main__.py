@@ -1,6 +1,6 @@
 """Remove each safety check of the dangerous modules, and see that a test fails.
 
-    python -m tests.guards [PATH...]     all modules of the list, or those in a PATH
+    python -m tests.mutation [PATH...]     all modules of the list, or those in a PATH
 
 It uses all cores. `taskset -c 0 python ...` uses one.
 The program prints the mutants that survive, and the share of those that were killed. The exit code is 1 if the list does not
@@ -34,15 +34,15 @@ from _pytest.runner import runtestprotocol
 
 from nornir_stack.inventory.json_schema import schema_text
 from tests import ROOT
-from tests.guards import list_dangerous, list_harmless
-from tests.guards.mutants import list_mutants
+from tests.mutation import list_dangerous, list_harmless
+from tests.mutation.mutants import list_mutants
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from multiprocessing.connection import Connection
 
-    from tests.guards import DangerousModule
-    from tests.guards.mutants import Mutant
+    from tests.mutation import DangerousModule
+    from tests.mutation.mutants import Mutant
 
 _HANG_SECONDS = 60  # for one test. A mutant that makes it hang is killed
 _CHANGES_A_HOST = re.compile(
@@ -197,20 +197,20 @@ def _protect_this_machine() -> None:
     if os.geteuid() == 0 and os.access("/etc", os.W_OK):
         script = 'for folder in /etc /usr /var/lib /run; do mount -o bind,ro "$folder" "$folder" || exit; done; exec "$@"'
         command = ["unshare", "--mount", "--net", "sh", "-c", f"ip link set lo up; {script}", "sh", sys.executable]
-        command += ["-m", "tests.guards", *sys.argv[1:]]
+        command += ["-m", "tests.mutation", *sys.argv[1:]]
         os.execvp(command[0], command)  # noqa: S606
 
 
 def _choose_modules(words: Sequence[str]) -> list[DangerousModule]:
     """Return the modules that the command line names. Exit if one of its paths has none."""
-    parser = argparse.ArgumentParser("python -m tests.guards", description=__doc__.partition("\n")[0])
-    parser.add_argument("paths", nargs="*", type=Path, help="modules or folders. The default is all modules of tests/guards")
+    parser = argparse.ArgumentParser("python -m tests.mutation", description=__doc__.partition("\n")[0])
+    parser.add_argument("paths", nargs="*", type=Path, help="modules or folders. The default is all modules of tests/mutation")
     paths = parser.parse_args(words).paths or [ROOT]
     chosen: dict[str, DangerousModule] = {}
     for path in paths:
         below = [module for module in list_dangerous() if (ROOT / module.path).is_relative_to(path.resolve())]
         if not below:
-            parser.error(f"tests/guards lists no dangerous module in {path}.")
+            parser.error(f"tests/mutation lists no dangerous module in {path}.")
         chosen |= {module.path: module for module in below}
     return list(chosen.values())
 
@@ -224,7 +224,7 @@ def _require_complete_list() -> None:
         if path not in listed and _CHANGES_A_HOST.search(file.read_text()):
             unlisted.append(path)
     if unlisted:
-        sys.exit(f"These modules change a host. Add them to a file of tests/guards: {', '.join(unlisted)}")
+        sys.exit(f"These modules change a host. Add them to a file of tests/mutation: {', '.join(unlisted)}")
 
 
 def main(words: Sequence[str]) -> int:
