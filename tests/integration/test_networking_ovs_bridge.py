@@ -66,7 +66,7 @@ def run(
 ) -> Report:
     tasks = [bind(ovs_bridge, bridge=bridge, ports=[port]), bind(bridge_mappings, mappings={physical_network: bridge})]
     chain = Chain("trial", Stage("install", [open_vswitch], NETWORK), Stage("bridge", tasks, NETWORK))
-    with nornir(lab, {"network": ["net1"]}) as nr:
+    with nornir(lab, {"network": ["net1"]}, {"defaults": {"openstack": {"network_driver": "openvswitch"}}}) as nr:
         return chain.run(nr, dry_run=dry_run)
 
 

@@ -5,7 +5,8 @@ from collections.abc import Collection
 from nornir_stack import Node, RefusedError
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_HOST, OVS_AGENT, SWITCH_AGENT
-from nornir_stack.tasks.system.door import observe, read_text
+from nornir_stack.tasks.openstack.topology import is_own_cloud
+from nornir_stack.tasks.system.door import is_active, observe, read_text
 
 
 def require_server_driver(node: Node, declared: str) -> None:
@@ -17,8 +18,10 @@ def require_server_driver(node: Node, declared: str) -> None:
 def require_node_driver(node: Node, declared: str) -> None:
     """Raise RefusedError if a network or compute node cannot have the declared driver."""
     other, unit = ("openvswitch", OVS_AGENT) if declared == "ovn" else ("ovn", OVN_HOST)
-    enabled = observe(node, "systemctl", "is-enabled", f"{unit}.service", exit_codes=None).text == "enabled"
-    require_same_driver(node, declared, other if enabled else "")
+    is_used = observe(node, "systemctl", "is-enabled", f"{unit}.service", exit_codes=None).text == "enabled"
+    if not is_used and not is_own_cloud(node.task.nornir.inventory):  # Pacemaker starts units that are not enabled
+        is_used = is_active(node, f"{unit}.service")
+    require_same_driver(node, declared, other if is_used else "")
 
 
 def server_driver(neutron_conf: str, ml2_conf: str) -> str:

@@ -5,7 +5,7 @@ from importlib import import_module
 import pytest
 
 import nornir_stack
-from nornir_stack import Node, hosts
+from nornir_stack import Node, bind, hosts
 from nornir_stack.tasks import openstack
 from nornir_stack.tasks import site as site_commands
 from nornir_stack.tasks.maintenance.audit import audit
@@ -92,6 +92,14 @@ def test_the_server_of_a_cloud_with_open_vswitch_gets_no_options_of_ovn(site):
 def test_a_node_with_open_vswitch_stays_unchanged(site, task):
     Units(site["host1"], OVS_AGENT)
     assert ADD_DRIVER in site.refusal(task, on=hosts("host1"))
+
+
+def test_an_agent_that_only_runs_shows_the_driver_of_a_cloud_of_others(site):
+    """Otherwise the mapping would go to OVN, and the task would succeed without an effect."""
+    del site.nr.inventory.hosts["control1"].data["loadbalancer"]["public"]
+    Units(site["host1"], OVS_AGENT).enabled.clear()
+    mapping = bind(openstack.neutron.bridge_mappings, mappings={"physnet2": "br-ex2"})
+    assert ADD_DRIVER in site.refusal(mapping, on=hosts("host1"))
 
 
 def test_the_agents_of_an_older_cloud_show_its_driver(site, monkeypatch):
