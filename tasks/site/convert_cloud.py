@@ -70,12 +70,15 @@ def convert_cloud(run: Run, *, timeout: Duration = 180.0) -> None:
 def _check(run: Run, old: OldCloud) -> None:
     """Say which addresses and URLs the cloud gets, and refuse whatever would make the conversion fail."""
     addresses = find_addresses(run.inventory, old)
+    moves = []
     if not old.has_begun:  # later the database may be down
         contents = run.read(read_contents, hosts(old.database_host), name="URLs")
         contents.require_all()
-        run.explain(describe_moves(contents[old.database_host], addresses))
+        moves = describe_moves(contents[old.database_host], addresses)
     if not is_declared(run.inventory, old):
-        run.refuse([describe_proposal(run.inventory, old, addresses)])
+        comments = "".join(f"\n# {move}" for move in moves)
+        run.refuse([describe_proposal(run.inventory, old, addresses) + comments])
+    run.explain(moves)
     run.refuse(inventory_blockers(run.inventory, old))
     run.read(check_clouds_file, CLOUD, name="clouds.yaml").require_all()
     run.read(check_host, CONTROLLER, name="controller").require_all()
@@ -112,7 +115,9 @@ def _go_back(run: Run, old: OldCloud, timeout: float) -> None:
     """Return each host to its saved state. A host that is down must not keep the others from that."""
     restore = bind(way_back.restore_host, old=old)
     run.stage("go back", [restore], CLOUD_HOSTS, always=True, max_failures=sys.maxsize)
-    run.stage("start the old cloud", [way_back.start_old_cloud], CLOUD_HOSTS, always=True, max_failures=sys.maxsize)
+    # The agents of the nodes do not start without the controller.
+    for name, part in (("controller", CONTROLLER), ("nodes", CLOUD_HOSTS - CONTROLLER)):
+        run.stage(f"start the old {name}", [way_back.start_old_cloud], part, always=True, max_failures=sys.maxsize)
     answers = Check(checks.ask_old_cloud, checks.list_problems, CLOUD, timeout=timeout)
     run.stage("the old cloud answers again", [], CLOUD, always=True, after=answers)
     run.conclude("The conversion has failed, and the old cloud answers again. Repair the cause, and run the command again.")

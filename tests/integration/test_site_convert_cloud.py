@@ -92,7 +92,7 @@ def test_the_dry_run_says_what_to_write(site: Site, before: dict[str, Any]) -> N
     report = well(site.run(convert_cloud(), dry_run=True))
     decided = [line for stage in report.stages for line in stage.decided]
     assert any(line.endswith(":5000/v3 becomes https://services.old.internal:5000/v3") for line in decided)
-    assert any(line.endswith(f" becomes https://{public_of(site)[0]}/compute/v2.1") for line in decided)
+    assert any(line.endswith(f" becomes https://{public_of(site)[0]}/compute/v2.1") for line in decided) == site.is_plain
     assert "site.convert_cloud" in problems_of(site.run(deploy_cloud()))
     assert read_state(site) == before
 
@@ -105,7 +105,8 @@ def test_a_failed_check_leads_back(site: Site, before: dict[str, Any]) -> None:
     enter(site.lab, "c1", "rm -r /run/systemd/system/swift-proxy.service.d && systemctl daemon-reload")
     measured(f"a conversion with its way back: {report.duration:.0f} s")
     assert "Swift does not return an object of the old cloud" in problems_of(report)
-    assert [stage.ok for stage in report.stages[-3:]] == [True] * 3
+    assert [host for stage in report.stages for host in stage.failed_hosts] == []
+    assert (report.stages[-1].name, report.stages[-1].problems) == ("the old cloud answers again", ())
     assert [enter(site.lab, host, CONFIGURATION) for host in site.lab.hosts] == files
     assert not enter(site.lab, "c1", "ip -o address show dev lo scope global")
     assert read_state(site) == before

@@ -23,7 +23,7 @@ _RESTORE_FILES = read_script("restore_files.sh")
 _RESTORE_CLUSTERS = read_script("restore_clusters.sh")
 _CLOSE = read_script("close_save.sh")
 _BEGIN = 'mv -T "$1.new" "$1" && sync -f "$1"'
-_UNDO = 'mariadb <"$1/undo.sql"'
+_UNDO = 'mariadb keystone <"$1/undo.sql"'
 _RESET_CHASSIS = "! systemctl is-active --quiet ovn-controller || ovn-appctl -t ovn-controller sb-cluster-state-reset"
 _DUMP_SECONDS = 3600.0
 _AGENTS = (
@@ -104,7 +104,8 @@ def start_old_cloud(task: Task) -> Result[None]:
         return node.skipped("it was not restored")
     # Otherwise a chassis would take the cluster of the next conversion for an outdated copy of this one.
     node.change(sh(_RESET_CHASSIS), description="let OVN's chassis forget the cluster", idempotent=True, keeps_connection=True)
-    act_on_saved_units(node, "restart", [*list_servers(node), *(f"{agent}.service" for agent in _AGENTS)])
+    act_on_saved_units(node, "start", list_servers(node))
+    act_on_saved_units(node, "restart", [f"{agent}.service" for agent in _AGENTS])
     return close_save(task)
 
 

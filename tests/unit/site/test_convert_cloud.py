@@ -123,10 +123,10 @@ def test_the_proposal_has_free_addresses_and_keeps_the_name(old_cloud):
     report = site.run(convert_cloud())
     assert PROPOSAL in reasons(report)
     assert "network_driver: ovn\n    https: true\n# Remove openstack.dns_name" in reasons(report)
-    moves = [line for stage in report.stages for line in stage.decided if " becomes " in line]
+    moves = [line for line in reasons(report).splitlines() if " becomes " in line]
     assert moves == [
-        f"http://10.0.0.11:5000/v3 becomes {KEYSTONE}",
-        "http://10.0.0.11:8774/v2.1 becomes https://cloud.example.net/compute/v2.1",
+        f"# http://10.0.0.11:5000/v3 becomes {KEYSTONE}",
+        "# http://10.0.0.11:8774/v2.1 becomes https://cloud.example.net/compute/v2.1",
     ]
     assert site.changes == []
 
