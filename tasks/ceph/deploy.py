@@ -1,7 +1,9 @@
 """`ceph.deploy`: create the Ceph cluster, complete it, or give it more space."""
 
 from nornir_stack import Check, MemberState, Run, Survey, bind, chain, hosts
-from nornir_stack.tasks.ceph.parts.health import (
+from nornir_stack.tasks.ceph.cluster.monitors import MONITORS, install, manager, monitor_state
+from nornir_stack.tasks.ceph.cluster.options import cluster_options, space_limits
+from nornir_stack.tasks.ceph.health.problems import (
     answering_state,
     cluster_problems,
     cluster_warnings,
@@ -9,14 +11,12 @@ from nornir_stack.tasks.ceph.parts.health import (
     redundancy_problems,
     service_problems,
 )
-from nornir_stack.tasks.ceph.parts.identity import derive_uuid
-from nornir_stack.tasks.ceph.parts.monitors import MONITORS, install, manager, monitor_state
-from nornir_stack.tasks.ceph.parts.options import cluster_options, space_limits
-from nornir_stack.tasks.ceph.parts.osd_plan import HostStorage, check_storage, list_disks_to_wipe, undeclared_osd_warnings
-from nornir_stack.tasks.ceph.parts.osds import host_storage, osds
-from nornir_stack.tasks.ceph.parts.state import cluster_state
+from nornir_stack.tasks.ceph.health.state import cluster_state
+from nornir_stack.tasks.ceph.osds.create import host_storage, osds
+from nornir_stack.tasks.ceph.osds.plan import HostStorage, check_storage, list_disks_to_wipe, undeclared_osd_warnings
 from nornir_stack.tasks.ceph.pools import raise_copies
 from nornir_stack.tasks.ceph.settings import CEPH, ceph_hosts, count_copies
+from nornir_stack.tasks.ceph.users.identity import derive_uuid
 
 _START_SECONDS = 300.0
 COPY_SECONDS = 24 * 3600.0  # a terabyte needs three hours at one gigabit

@@ -5,10 +5,10 @@ import re
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, sh
-from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
-from nornir_stack.tasks.ceph.parts.health import NO_ANSWER
-from nornir_stack.tasks.ceph.parts.state import OWNER, read_state
+from nornir_stack.tasks.ceph.health.problems import NO_ANSWER
+from nornir_stack.tasks.ceph.health.state import OWNER, read_state
 from nornir_stack.tasks.ceph.settings import ceph_hosts
+from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]*")
 # 32 placement groups are the least that Ceph's autoscaler chooses. The mark comes last, so the next run completes the pool.

@@ -7,15 +7,15 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, RefusedError, Result, Run, Selector, Survey, bind, chain, format_size, hosts, sh
+from nornir_stack.tasks.ceph.cluster.members import Members, cluster_members, loss_blockers
+from nornir_stack.tasks.ceph.cluster.monitors import monitor_state
 from nornir_stack.tasks.ceph.deploy import COPY_SECONDS, check_disks, check_hosts, complete_cluster
-from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
-from nornir_stack.tasks.ceph.parts.health import NO_ANSWER
-from nornir_stack.tasks.ceph.parts.identity import derive_uuid
-from nornir_stack.tasks.ceph.parts.members import Members, cluster_members, loss_blockers
-from nornir_stack.tasks.ceph.parts.monitors import monitor_state
-from nornir_stack.tasks.ceph.parts.osd_plan import FILE, HostStorage, check_storage, list_disks_to_wipe
-from nornir_stack.tasks.ceph.parts.state import cluster_state
+from nornir_stack.tasks.ceph.health.problems import NO_ANSWER
+from nornir_stack.tasks.ceph.health.state import cluster_state
+from nornir_stack.tasks.ceph.osds.plan import FILE, HostStorage, check_storage, list_disks_to_wipe
 from nornir_stack.tasks.ceph.settings import BACKFILLFULL, CEPH, count_copies
+from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
+from nornir_stack.tasks.ceph.users.identity import derive_uuid
 
 # Without --force, Ceph refuses as long as the lost copies are not replaced. On three hosts, only the successor can do that.
 _PURGE = 'ceph --connect-timeout=20 osd down "$1" && ceph --connect-timeout=20 osd purge "$1" --force'

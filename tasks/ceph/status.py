@@ -1,7 +1,7 @@
 """`ceph.status`: check the health and the space of Ceph, for people and the schedule."""
 
 from nornir_stack import Run, chain
-from nornir_stack.tasks.ceph.parts.health import (
+from nornir_stack.tasks.ceph.health.problems import (
     all_problems,
     answering_state,
     cluster_warnings,
@@ -10,7 +10,7 @@ from nornir_stack.tasks.ceph.parts.health import (
     is_full,
     list_down_hosts,
 )
-from nornir_stack.tasks.ceph.parts.state import cluster_state
+from nornir_stack.tasks.ceph.health.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH, count_copies
 
 _SILENT_HOST = "Start the hosts that do not answer. If one is lost for good, see site.replace_machine, or ceph.replace_host."

@@ -5,10 +5,10 @@ import math
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, RefusedError, Result, Run, Survey, bind, chain, format_size, hosts
-from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
-from nornir_stack.tasks.ceph.parts.health import MORE_SPACE, NO_ANSWER, answering_state, is_full
-from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
+from nornir_stack.tasks.ceph.health.problems import MORE_SPACE, NO_ANSWER, answering_state, is_full
+from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH, count_copies
+from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
 
 _STEP_PERCENT = 3
 _HIGHEST_PERCENT = 95  # at 97 % an OSD drops all requests (osd_failsafe_full_ratio), and at 100 % it cannot start

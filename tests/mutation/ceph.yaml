@@ -5,7 +5,7 @@ dangerous:
   tasks/ceph/replace.py:
     danger: Removes OSDs and monitors, and deletes the file of an OSD.
     tests: [tests/unit/ceph/test_replace.py]
-  tasks/ceph/parts/members.py:
+  tasks/ceph/cluster/members.py:
     danger: Decides whether the other OSDs have all data.
     tests: [tests/unit/ceph/test_replace.py]
   tasks/ceph/rolling_restart.py:
@@ -14,21 +14,21 @@ dangerous:
   tasks/ceph/unfreeze.py:
     danger: Uses up the reserve, without which a full Ceph cannot recover.
     tests: [tests/unit/ceph/test_status.py]
-  tasks/ceph/parts/monitors.py:
+  tasks/ceph/cluster/monitors.py:
     danger: Bootstraps a cluster.
     tests: [tests/unit/ceph/test_deploy.py]
-  tasks/ceph/parts/osd_plan.py:
+  tasks/ceph/osds/plan.py:
     danger: Decides which disks are wiped.
     tests: [tests/unit/ceph/test_deploy.py]
-  tasks/ceph/parts/osds.py:
+  tasks/ceph/osds/create.py:
     danger: Wipes disks, and stops an OSD.
     tests: [tests/unit/ceph/test_deploy.py]
   tasks/ceph/pools.py:
     danger: Raises the number of copies, which blocks writes if too few exist.
     tests: [tests/unit/ceph/test_deploy.py]
-  tasks/ceph/parts/options.py:
+  tasks/ceph/cluster/options.py:
     danger: Lowers the limit at which Ceph stops all writes.
     tests: [tests/unit/ceph/test_deploy.py, tests/unit/ceph/test_status.py]
-  tasks/ceph/parts/clients.py:
+  tasks/ceph/users/clients.py:
     danger: Overwrites the cluster in ceph.conf, and the keys of users.
     tests: [tests/unit/ceph/test_deploy.py]

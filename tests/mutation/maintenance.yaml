@@ -86,7 +86,7 @@ dangerous:
     danger: Shuts down VMs.
     tests:
       - tests/unit/maintenance/test_outage.py
-  tasks/ceph/parts/noout.py:
+  tasks/ceph/cluster/noout.py:
     danger: Keeps Ceph from replacing a lost OSD.
     tests:
       - tests/unit/maintenance/test_outage.py

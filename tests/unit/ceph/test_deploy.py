@@ -10,7 +10,8 @@ import pytest
 
 from nornir_stack import Node, bind, hosts
 from nornir_stack.tasks import ceph, system
-from nornir_stack.tasks.ceph.parts import clients, monitors
+from nornir_stack.tasks.ceph.cluster import monitors
+from nornir_stack.tasks.ceph.users import clients
 from tests.unit.ceph.model import GIB, CephModel, large_disk
 from tests.unit.scripted import lose_answer, reasons
 from tests.unit.system.disks import EXT4, UNUSABLE, WITH_DATA, disk, token_in

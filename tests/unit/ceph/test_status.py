@@ -10,8 +10,8 @@ from nornir_stack import Survey
 from nornir_stack.notifications.problems import report_lines
 from nornir_stack.reports.headline import find_failures
 from nornir_stack.tasks import ceph
-from nornir_stack.tasks.ceph.parts.health import interruption_problems
-from nornir_stack.tasks.ceph.parts.state import CephState
+from nornir_stack.tasks.ceph.health.problems import interruption_problems
+from nornir_stack.tasks.ceph.health.state import CephState
 from tests.unit.ceph.test_deploy import FILE, deployed
 from tests.unit.scripted import reasons
 

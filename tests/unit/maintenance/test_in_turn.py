@@ -14,7 +14,7 @@ import pytest
 
 from nornir_stack import Chain, Check, Node, RefusedError, UsageError, hosts
 from nornir_stack.reports.report import Interrupted
-from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
+from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.rolling import return_to_service
 from nornir_stack.tasks.galera.steps.upkeep import stop_for_update

@@ -15,7 +15,7 @@ import pytest
 from nornir_stack import Cluster, Node, OpenStackClient, Status, hosts
 from nornir_stack.errors import ConnectError
 from nornir_stack.reports.report import Interrupted
-from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
+from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.maintenance.outage import note
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, UNIT, UNIT_FILE

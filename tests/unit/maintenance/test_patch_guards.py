@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack import Node, Secret
-from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
+from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_AT_BOOT, DRAIN_FLAG
 from nornir_stack.tasks.maintenance.patch import patch, refresh_lists
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes

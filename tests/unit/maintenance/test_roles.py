@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from nornir_stack.tasks.ceph.parts.state import READ_STATE
+from nornir_stack.tasks.ceph.health.state import READ_STATE
 from nornir_stack.tasks.maintenance import check_health
 from nornir_stack.tasks.maintenance.archives.run import transfer_address
 from nornir_stack.tasks.maintenance.limit_logs import get_rotations

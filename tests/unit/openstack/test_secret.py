@@ -10,7 +10,7 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
-from nornir_stack.tasks.ceph.parts.identity import derive_key, derive_uuid
+from nornir_stack.tasks.ceph.users.identity import derive_key, derive_uuid
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS

@@ -8,7 +8,7 @@ from typing import Any
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
-from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
+from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
 
 _FRESH_STATISTICS = read_script("fresh_statistics.sh")
 _STATISTICS_SECONDS = 120.0

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from nornir_stack import Check, Survey, format_size
-from nornir_stack.tasks.ceph.parts.state import CephState, cluster_state
+from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH, FULL
 
 MORE_SPACE = "Delete volumes, snapshots or images, or add space in the inventory (ceph: disks, file_size) and run ceph.deploy."

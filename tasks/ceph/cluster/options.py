@@ -6,10 +6,10 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
-from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
-from nornir_stack.tasks.ceph.parts.osd_plan import FREE_PERCENT
-from nornir_stack.tasks.ceph.parts.state import CephState, read_state
+from nornir_stack.tasks.ceph.health.state import CephState, read_state
+from nornir_stack.tasks.ceph.osds.plan import FREE_PERCENT
 from nornir_stack.tasks.ceph.settings import BACKFILLFULL, FULL, NEARFULL, ceph_hosts, count_copies
+from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
 
 _LIMITS = {"nearfull": NEARFULL, "backfillfull": BACKFILLFULL, "full": FULL}
 # Seconds. With Ceph's defaults, disks wait 25 seconds for a silent host. The values are written as `ceph config dump` prints them.

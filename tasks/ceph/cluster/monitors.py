@@ -6,9 +6,9 @@ from nornir.core.task import Task
 
 from nornir_stack import Cluster, MemberState, Node, Result, Secret, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.ceph.parts.clients import CONFIG, ceph_user, write_config, write_keyring
-from nornir_stack.tasks.ceph.parts.identity import derive_uuid, format_keyring
 from nornir_stack.tasks.ceph.settings import CEPH, PORTS, Ceph, ceph_hosts
+from nornir_stack.tasks.ceph.users.clients import CONFIG, ceph_user, write_config, write_keyring
+from nornir_stack.tasks.ceph.users.identity import derive_uuid, format_keyring
 from nornir_stack.tasks.system.door import firewall, has_file, observe, packages, service, write_drop_in, write_own_file
 
 _PACKAGES = ("ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd")

@@ -5,7 +5,7 @@ import json
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
-from nornir_stack.tasks.ceph.parts.clients import CEPH_COMMAND
+from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
 
 
 def has_noout(task: Task) -> Result[bool]:

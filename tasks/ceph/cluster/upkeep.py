@@ -1,7 +1,7 @@
 """What `maintenance` must know about a host of Ceph: it reboots only while the others have all data."""
 
 from nornir_stack import Stage, hosts
-from nornir_stack.tasks.ceph.parts.health import guard
+from nornir_stack.tasks.ceph.health.problems import guard
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.system.door import RoleState, Upkeep
 

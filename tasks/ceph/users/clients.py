@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, sh
-from nornir_stack.tasks.ceph.parts.identity import derive_uuid, format_keyring
 from nornir_stack.tasks.ceph.settings import ceph_hosts
+from nornir_stack.tasks.ceph.users.identity import derive_uuid, format_keyring
 from nornir_stack.tasks.system.door import packages, read_text, write_own_file
 
 CONFIG = "/etc/ceph/ceph.conf"

@@ -6,9 +6,9 @@ from dataclasses import replace
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Size, read_script, settings_of, sh
-from nornir_stack.tasks.ceph.parts.clients import require_own_config
-from nornir_stack.tasks.ceph.parts.osd_plan import FILE, HostStorage, Osd
+from nornir_stack.tasks.ceph.osds.plan import FILE, HostStorage, Osd
 from nornir_stack.tasks.ceph.settings import Ceph
+from nornir_stack.tasks.ceph.users.clients import require_own_config
 from nornir_stack.tasks.system.door import WIPE, observe, read_disk, read_facts, service
 
 _READ = read_script("read_osds.sh")
