@@ -127,6 +127,21 @@ def url_host(address: object) -> str:
     return f"[{address}]" if ":" in str(address) else str(address)
 
 
+def format_endpoint(address: object, port: int) -> str:
+    """Join an address and a port: `10.0.0.1:3306`, `[fd00::1]:3306`."""
+    return f"{url_host(address)}:{port}"
+
+
+def format_count(number: int, noun: str) -> str:
+    """Return `1 host` or `2 hosts`."""
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+
+
+def first_line(error: BaseException) -> str:
+    """Return the first line of an error's message, or the name of its type if it has none."""
+    return next((line for line in str(error).splitlines() if line.strip()), type(error).__name__)
+
+
 def format_size(count: float, *, precisely: bool = False) -> str:
     """Format a number of bytes. A message that compares two sizes formats them precisely, so that they do not look equal.
 

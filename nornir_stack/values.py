@@ -26,7 +26,11 @@ DNS_NAME = rf"(?=.{{1,253}}$){_LABEL}(\.{_LABEL})*"  # RFC 1123, section 2.1
 _NUMBERS = r"((0[xX][0-9A-Fa-f]*|[0-9]+)(\.|$))+"
 HOST_NAME = rf"(?!{_NUMBERS}$){DNS_NAME}"
 DEVICE_NAME = r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,14}"  # IFNAMSIZ of the kernel is 16, including the NUL byte
+AnyAddress = IPv4Address | IPv6Address
+AnyNetwork = IPv4Network | IPv6Network
 LAST_PORT = 65535
+MYSQL_PORT = 3306
+IPV4, IPV6 = 4, 6  # the `version` of an address
 
 _SWITCHES = dict.fromkeys(("true", "yes", "on", "y", "t", "1"), True) | dict.fromkeys(
     ("false", "no", "off", "n", "f", "0"), False

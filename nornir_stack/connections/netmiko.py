@@ -25,6 +25,7 @@ from nornir_stack.errors import (
     UsageError,
 )
 from nornir_stack.secret import Secret
+from nornir_stack.text import first_line
 
 _CONNECT_SECONDS = 10  # netmiko's default of conn_timeout
 _ANSWER_SECONDS = 60.0
@@ -56,14 +57,14 @@ def get_device(host: Host, config: Config) -> DeviceConnection:
     except PluginNotRegistered:
         raise UsageError(_EXTRA) from None
     except NetmikoAuthenticationException as error:
-        raise AuthenticationError(f"{host.name}: the login was refused: {_first_line(error)}") from None
+        raise AuthenticationError(f"{host.name}: the login was refused: {first_line(error)}") from None
     except (SSHException, OSError, EOFError) as error:
         if isinstance(error, BadHostKeyException) or "known_hosts" in str(error):
-            raise HostKeyError(f"{host.name}: the host key is not trusted: {_first_line(error)}") from None
+            raise HostKeyError(f"{host.name}: the host key is not trusted: {first_line(error)}") from None
         if cause := _find_network_error(error):
             text = explain_network(cause, extras.get("conn_timeout", _CONNECT_SECONDS))
             raise ConnectError(f"{host.name}: {text}", reason_of(cause)) from None
-        raise ConnectError(f"{host.name}: {_first_line(error)}") from None
+        raise ConnectError(f"{host.name}: {first_line(error)}") from None
 
 
 def _find_network_error(error: Exception) -> OSError | None:
@@ -131,7 +132,7 @@ class DeviceConnection:
         except (NetmikoBaseException, OSError, EOFError) as error:
             with suppress(Exception):
                 self._link.disconnect()
-            raise ConnectionLostError(f"{self._name}: connection lost during: {description} ({_first_line(error)})") from None
+            raise ConnectionLostError(f"{self._name}: connection lost during: {description} ({first_line(error)})") from None
 
 
 def _limit(timeout: float | None) -> float:
@@ -157,10 +158,6 @@ def _strict_options(host: Host) -> dict[str, Any]:
     plain = {"password": login["password"], **extras}
     revealed = {name: value.reveal() for name, value in plain.items() if isinstance(value, Secret)}
     return {**revealed, "ssh_strict": True, "system_host_keys": True, "alt_host_keys": bool(extras.get("alt_key_file"))}
-
-
-def _first_line(error: BaseException) -> str:
-    return next((line for line in str(error).splitlines() if line.strip()), type(error).__name__)
 
 
 class DeviceClient(Client["DeviceConnection"]):

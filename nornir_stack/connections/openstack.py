@@ -34,6 +34,7 @@ from nornir_stack.errors import (
     UsageError,
 )
 from nornir_stack.secret import Secret, require_no_placeholder
+from nornir_stack.text import first_line
 
 _ANSWER_SECONDS = 60
 _READ_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
@@ -148,13 +149,13 @@ class OpenStackConnection:
         try:
             return function(self._link)
         except auth.Unauthorized as error:
-            raise AuthenticationError(f"{self.name}: the login was refused: {_first_line(error)}") from None
+            raise AuthenticationError(f"{self.name}: the login was refused: {first_line(error)}") from None
         except auth.ConnectFailure as error:
-            reason = _REASON.sub(r"\1", _first_line(error))
+            reason = _REASON.sub(r"\1", first_line(error))
             raise ConnectError(f"{self.name}: {reason}.") from None
         except (SDKException, auth.ClientException) as error:
             if isinstance(error, auth.ConnectTimeout) and time.monotonic() >= getattr(self._thread, "deadline", math.inf):
-                raise TimedOutError(f"{self.name}: no answer within the time limit: {_first_line(error)}") from None
+                raise TimedOutError(f"{self.name}: no answer within the time limit: {first_line(error)}") from None
             status = error.status_code if isinstance(error, HttpException) else getattr(error, "http_status", 0)
             raise ApiError(self.name, int(status or 0), _describe(error)) from None
 
@@ -217,7 +218,7 @@ def _connect(
         return Connection(config=region)
     except ConfigException as error:
         hint = f" {_SKIPPED_FILE}" if "was not found" in str(error) else ""
-        raise UsageError(f"Cloud '{cloud}': {_first_line(error)}{hint}") from None
+        raise UsageError(f"Cloud '{cloud}': {first_line(error)}{hint}") from None
     except AttributeError, TypeError:  # openstacksdk does not check the types in its file
         raise UsageError(f"Cloud '{cloud}': a key in clouds.yaml has no value, or one of the wrong type. Correct it.") from None
 
@@ -254,14 +255,10 @@ def _describe(error: BaseException) -> str:
     """Return the first line of an error. For a certificate that is not trusted, return the reason and the next step."""
     untrusted = _UNTRUSTED.search(str(error))
     if untrusted is None:
-        return _first_line(error)
+        return first_line(error)
     host, port, reason = untrusted.groups()
     remedy = "In clouds.yaml, `cacert: FILE` must name the certificate of its CA, and `auth_url` a name in the certificate."
     return f"This machine does not trust the certificate of {host}:{port}: {reason}. {remedy}"
-
-
-def _first_line(error: BaseException) -> str:
-    return next((line for line in str(error).splitlines() if line.strip()), type(error).__name__)
 
 
 class OpenStackPlugin(Plugin[OpenStackConnection]):

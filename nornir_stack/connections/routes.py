@@ -10,10 +10,8 @@ from typing import Protocol
 from nornir.core.inventory import Defaults, Host
 
 from nornir_stack.paths import state_folder
-from nornir_stack.values import as_address
+from nornir_stack.values import IPV4, as_address
 lazy from nornir_stack.settings import Route
-
-_IPV4 = 4
 
 
 class Jump(Protocol):
@@ -90,7 +88,7 @@ def choose_jump_hosts(
 
 def _own_address(target: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address | None:
     """Ask the kernel from which address it would send to another. A UDP socket sends nothing when it connects."""
-    family = socket.AF_INET if target.version == _IPV4 else socket.AF_INET6
+    family = socket.AF_INET if target.version == IPV4 else socket.AF_INET6
     with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
         probe.connect((str(target), 9))  # any port
         return ip_address(probe.getsockname()[0].partition("%")[0])

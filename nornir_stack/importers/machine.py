@@ -17,7 +17,7 @@ from nornir_stack.node import Node
 from nornir_stack.results.task_result import Result
 from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, read_network
-from nornir_stack.tasks.networking.uplink_settings import can_join_bridge, dhcp_addresses, list_wireless_nics
+from nornir_stack.tasks.networking.uplink_settings import can_join_bridge, list_wireless_nics
 from nornir_stack.tasks.vm.hypervisor.kvm import KvmState, read_kvm
 from nornir_stack.tasks.vm.hypervisor.network_check import find_firewall
 
@@ -109,7 +109,7 @@ def _describe(facts: Mapping[str, str], network: NetworkState, *, kvm: KvmState,
         gateway=IPv4Address(gateway) if "." in gateway else None,  # it can also be an IPv6 address
         addresses={name: _ipv4_addresses(link) for name, link in network.links.items()},
         wired_links=tuple(name for name, link in network.links.items() if can_join_bridge(link) and name not in wireless),
-        dhcp_links=tuple(name for name, link in network.links.items() if dhcp_addresses(link)),
+        dhcp_links=tuple(name for name, link in network.links.items() if link.dhcp_addresses),
         networks=tuple(cidr for cidr in network.used_networks if isinstance(cidr, IPv4Network) and not cidr.is_loopback),
     )
 

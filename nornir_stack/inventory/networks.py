@@ -11,6 +11,7 @@ from nornir_stack import validation as schema
 from nornir_stack.errors import InventoryError
 from nornir_stack.settings import Address, Cidr, Device, Domain, Text
 from nornir_stack.validation import ValidationProblem
+from nornir_stack.values import IPV4
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -92,9 +93,6 @@ def networks_of(defaults: Defaults) -> dict[str, Network]:
     return networks
 
 
-_IPV4 = 4
-
-
 def reserved_addresses(cidr: IPv4Network | IPv6Network) -> dict[IPv4Address | IPv6Address, str]:
     """Get the addresses of a network that hosts cannot use, with their meaning.
 
@@ -104,7 +102,7 @@ def reserved_addresses(cidr: IPv4Network | IPv6Network) -> dict[IPv4Address | IP
     if cidr.num_addresses <= 2:  # noqa: PLR2004  explained above
         return {}
     ends: dict[IPv4Address | IPv6Address, str] = {cidr.network_address: "network"}
-    if cidr.version == _IPV4:
+    if cidr.version == IPV4:
         ends[cidr.broadcast_address] = "broadcast"
     return ends
 

@@ -8,7 +8,7 @@ from nornir_stack.reports.formatting import count_statuses, format_hosts
 from nornir_stack.reports.headline import Failure, answer_of, find_failures, incomplete_hosts, list_tasks, next_step
 from nornir_stack.results.report_data import ReportData, StageReport, unreached_hosts
 from nornir_stack.results.status import Status
-from nornir_stack.text import advised_chain, format_duration, shorten_list
+from nornir_stack.text import advised_chain, format_count, format_duration, shorten_list
 lazy from nornir_stack.reports.grouped_changes import group_changes
 lazy from nornir_stack.reports.value_tables import answer_table, cell_style, final_values
 
@@ -58,7 +58,7 @@ def _summary_parts(report: ReportData) -> list[tuple[str, str]]:
     verb = "changed"
     if report.dry_run:
         verb = "change pending" if count == 1 else "changes pending"
-    where = f" on {_count(len(_changed_hosts(report)), 'host')}" if count else ""
+    where = f" on {format_count(len(_changed_hosts(report)), 'host')}" if count else ""
     failed = [status for status in report.hosts.values() if status.is_failure]
     parts = [(report.chain, "bold"), (": ", "")]
     if report.interrupted:
@@ -67,7 +67,7 @@ def _summary_parts(report: ReportData) -> list[tuple[str, str]]:
         parts.append((f"failed ({count_statuses(failed, dry_run=report.dry_run)}), " if failed else "failed, ", "bold red"))
     parts.append((f"{count} {verb}{where}", "bold yellow" if count else "bold green" if report.ok else ""))
     if unknown := incomplete_hosts(report):
-        parts.append((f", the rest is unknown on {_count(len(unknown), 'host')}", "magenta"))
+        parts.append((f", the rest is unknown on {format_count(len(unknown), 'host')}", "magenta"))
     return [*parts, (f" in {format_duration(report.duration)}", "")]
 
 
@@ -167,7 +167,7 @@ def _left_out(report: ReportData, causes: list[list[Failure]]) -> list[str]:
 def _skipped_steps(report: ReportData) -> str:
     """Say what a failure has prevented. A chain that is a function has no list of its later steps."""
     if skipped := sum(stage.status is Status.NOT_REACHED for stage in report.stages):
-        return f"Skipped {_count(skipped, 'later step')}."
+        return f"Skipped {format_count(skipped, 'later step')}."
     is_nested = any("/" in failure.stage for failure in find_failures(report))
     return f"Skipped any later steps of {report.chain}." if is_nested else ""
 
@@ -177,7 +177,7 @@ def _progress(report: ReportData) -> str:
     if not report.changed:
         return "" if report.dry_run else "Nothing was changed."
     if report.dry_run:
-        return f"Found {_count(len(report.changed), 'change')} for {format_hosts(_changed_hosts(report))} until then."
+        return f"Found {format_count(len(report.changed), 'change')} for {format_hosts(_changed_hosts(report))} until then."
     made, failed, undone = [], [], []  # a host for each change
     for host, task in list_tasks(report):
         made += [host] * task.lasting_changes
@@ -186,7 +186,7 @@ def _progress(report: ReportData) -> str:
     sentences = []
     for form, hosts in (("Made {} on {}.", made), ("{} failed on {}.", failed), ("Undid {} on {}.", undone)):
         if hosts:
-            sentences.append(form.format(_count(len(hosts), "change"), format_hosts(list(dict.fromkeys(hosts)))))
+            sentences.append(form.format(format_count(len(hosts), "change"), format_hosts(list(dict.fromkeys(hosts)))))
     return " ".join(sentences)
 
 
@@ -299,7 +299,3 @@ def _indented(line: str) -> Text:
 
 def _changed_hosts(report: ReportData) -> list[str]:
     return list(dict.fromkeys(host.host for stage in report.stages for host in stage.hosts if host.changed))
-
-
-def _count(number: int, word: str) -> str:
-    return f"{number} {word}" if number == 1 else f"{number} {word}s"

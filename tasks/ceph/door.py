@@ -5,18 +5,23 @@ Other domains use these to deploy and judge Ceph, and to get their pools and key
 
 lazy from nornir_stack.tasks.ceph.cluster.noout import has_noout, set_noout
 lazy from nornir_stack.tasks.ceph.cluster.upkeep import CEPH_UPKEEP
-lazy from nornir_stack.tasks.ceph.deploy import check_disks, deploy
+lazy from nornir_stack.tasks.ceph.deploy import check_disks as check_ceph_disks, deploy as deploy_ceph
 lazy from nornir_stack.tasks.ceph.health.problems import (
-    cluster_problems,
-    cluster_warnings,
-    is_full,
-    osd_problems,
-    service_problems,
+    service_problems as ceph_service_problems,
+    cluster_problems as find_ceph_problems,
+    cluster_warnings as find_ceph_warnings,
 )
-lazy from nornir_stack.tasks.ceph.health.state import CephState, cluster_state, read_state
-lazy from nornir_stack.tasks.ceph.osds.plan import FREE_PERCENT
-lazy from nornir_stack.tasks.ceph.pools import pool
-lazy from nornir_stack.tasks.ceph.replace import replace_host
-lazy from nornir_stack.tasks.ceph.settings import CEPH, FULL, PORTS, SMALLEST_OSD, Ceph, count_copies
-lazy from nornir_stack.tasks.ceph.users.clients import CONFIG, ceph_user, install_client
-lazy from nornir_stack.tasks.ceph.users.identity import derive_key, derive_uuid
+lazy from nornir_stack.tasks.ceph.health.state import CephState, cluster_state as ceph_state
+lazy from nornir_stack.tasks.ceph.osds.plan import FREE_PERCENT as CEPH_FREE_PERCENT
+lazy from nornir_stack.tasks.ceph.pools import pool as ceph_pool
+lazy from nornir_stack.tasks.ceph.replace import replace_host as replace_ceph_host
+lazy from nornir_stack.tasks.ceph.settings import (
+    CEPH,
+    FULL as CEPH_FULL_RATIO,
+    PORTS as CEPH_PORTS,
+    Ceph,
+    SMALLEST_OSD,
+    count_copies as count_ceph_copies,
+)
+lazy from nornir_stack.tasks.ceph.users.clients import CONFIG as CEPH_CONF, ceph_user, install_client as install_ceph_client
+lazy from nornir_stack.tasks.ceph.users.identity import derive_key as derive_ceph_key, derive_uuid as derive_ceph_uuid

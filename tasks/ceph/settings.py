@@ -17,6 +17,7 @@ from nornir_stack.settings import (
     address_from_hostname,
     matching,
 )
+from nornir_stack.values import IPV4
 
 CEPH = role("ceph")
 PORTS = ("3300/tcp", "6789/tcp", "6800-7568/tcp")  # Ceph's manual, "Network Configuration Reference"
@@ -26,7 +27,6 @@ NEARFULL, BACKFILLFULL, FULL = 0.70, 0.80, 0.85
 SMALLEST_OSD = Size(20 << 30)  # it has a reserve of 3 GiB
 _LEAST_MEMORY = Size(896 << 20)  # Ceph's minimum of osd_memory_target
 _MOST_COPIES = 3
-_IPV4 = 4
 _OSD_MEMORY = Size(1 << 30)
 DiskPath = Annotated[str, matching(r"/dev/[\w./+:@~-]+", "a path in /dev, such as /dev/disk/by-id/wwn-0x5000c500a1b2c3d4")]
 
@@ -45,7 +45,7 @@ class Ceph:
     osd_memory: LargeSize = _OSD_MEMORY  # of each OSD. More is faster; Ceph's own default is 4G
 
     def __post_init__(self) -> None:
-        if self.address.version != _IPV4:
+        if self.address.version != IPV4:
             raise ValueError(f"address {self.address} is an IPv6 address. Use an IPv4 address")
         if not (self.disks or self.file_size):
             raise ValueError("set 'disks', or 'file_size' if the host does not have a spare disk")

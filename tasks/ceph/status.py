@@ -7,7 +7,6 @@ from nornir_stack.tasks.ceph.health.problems import (
     cluster_warnings,
     describe_effect,
     describe_space,
-    is_full,
     list_down_hosts,
 )
 from nornir_stack.tasks.ceph.health.state import cluster_state
@@ -36,7 +35,7 @@ def status(run: Run) -> None:
         return
     effect, is_outage = describe_effect(states)
     run.conclude(effect, is_outage=is_outage, down=down)
-    if state and is_full(state):
+    if state and state.is_full:
         run.refuse(problems, run="ceph.unfreeze")
     if states.missing:  # ceph.deploy would refuse
         run.refuse([*problems, _SILENT_HOST] if states.unreachable.keys() - states.failed else problems)

@@ -5,7 +5,7 @@ import math
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, RefusedError, Result, Run, Survey, bind, chain, format_size, hosts
-from nornir_stack.tasks.ceph.health.problems import MORE_SPACE, NO_ANSWER, answering_state, is_full
+from nornir_stack.tasks.ceph.health.problems import MORE_SPACE, NO_ANSWER, answering_state
 from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH, count_copies
 from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
@@ -27,7 +27,7 @@ def unfreeze(run: Run) -> None:
     state = answering_state(states)
     if state is None:
         raise RefusedError(NO_ANSWER, run="ceph.deploy")
-    if not is_full(state):
+    if not state.is_full:
         run.conclude("Ceph is not full, and accepts writes.")
         return
 
@@ -72,4 +72,4 @@ def full_problems(states: Survey[CephState]) -> list[str]:
     state = answering_state(states)
     if state is None:
         return [NO_ANSWER]
-    return ["Ceph is full again. Stop the instance that fills it, and run ceph.unfreeze again."] if is_full(state) else []
+    return ["Ceph is full again. Stop the instance that fills it, and run ceph.unfreeze again."] if state.is_full else []

@@ -45,7 +45,7 @@ from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.galera.steps.checks import is_ready
 from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
-from nornir_stack.tasks.system.door import new_tls_identity
+from nornir_stack.tasks.storage.door import new_tls_identity
 
 _WITHOUT_BACKUP = "To continue without a backup, use backup_first=no. Then you cannot undo a failure."
 

@@ -8,20 +8,20 @@ from nornir_stack import Chain, Node, RefusedError, Result, Run, Stage, Survey, 
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, update_members
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.health_endpoint import drain, health_endpoint
-from nornir_stack.tasks.galera.member.declared import DB, member_addresses
+from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.service import start_service, stop_service
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.galera.planning.restart_order import left_drained, start_command, stop_blockers
+from nornir_stack.tasks.galera.planning.restart_order import left_drained, restart_targets, start_command, stop_blockers
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.setup.install import declared_config, open_galera_ports, write_config
 from nornir_stack.tasks.galera.steps.checks import check_replication, has_joined
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import return_to_service, safe_to_stop, still_drained
-from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, haproxy, set_server
-from nornir_stack.tasks.networking.door import NetworkSettings, links
-from nornir_stack.tasks.system.door import facts, firewall, hosts_file
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, configure_haproxy, set_backend_state
+from nornir_stack.tasks.networking.door import NetworkSettings, apply_links
+from nornir_stack.tasks.system.door import facts, hosts_file
 
 
 @dataclass(frozen=True)
@@ -65,10 +65,10 @@ def change_address(run: Run, *, member: str) -> None:
 
     run.include(certificates())  # the library's certificate for the new address
     if state.address not in state.host_addresses:
-        run.stage("add address", [links], hosts(member))
+        run.stage("add address", [apply_links], hosts(member))
     old = (state.running_address,) if state.running_address else ()
     run.stage("update names", [hosts_file], DB | LOADBALANCER)
-    run.stage("open ports", [bind(open_ports_for, also=old)], DB)
+    run.stage("open ports", [bind(open_galera_ports, also=old)], DB)
     run.stage("update other members", [bind(update_cluster_address, without="")], DB - hosts(member))
     run.stage("update arbitrators", [bind(update_members, also=old)], ARBITRATOR)
 
@@ -106,7 +106,7 @@ def require_changeable(survey: Survey[AddressState], name: str) -> None:
     """Raise RefusedError if the other members are not healthy, or if the new address is missing or in use."""
     if name not in survey or survey[name].target.maintenance is None:
         raise RefusedError(f"{name} is not a member that answers ({survey.missing.get(name, 'it does not have the role db')}).")
-    targets = _targets(survey)
+    targets = restart_targets(survey)
     if others := [host for host in left_drained(targets) if host != name]:
         raise RefusedError(
             f"Other members are drained: {join_words(others)}. Run galera.rolling_restart to return them to service.",
@@ -129,12 +129,7 @@ def needs_turn(survey: Survey[AddressState], name: str) -> bool:
     """Return whether the member has an old address, name or configuration, or is still drained."""
     state = survey[name]
     is_done = state.config_is_current and state.running_address == state.address and state.running_name == name
-    return not is_done or name in left_drained(_targets(survey))
-
-
-def _targets(survey: Survey[AddressState]) -> Survey[RollingTarget]:
-    targets = {host: state.target for host, state in survey.items()}
-    return Survey(targets, survey.missing, survey.hosts, connect_reasons=survey.connect_reasons)
+    return not is_done or name in left_drained(restart_targets(survey))
 
 
 def describe_change(name: str, state: AddressState) -> list[str]:
@@ -158,7 +153,7 @@ def address_chain(name: str, state: AddressState) -> Chain:
         Stage("set drain flag", [bind(drain, drained=True)], hosts(name), before=safe),
         Stage("restart", [restart_with_new_address], hosts(name), before=safe, after=has_joined(name)),
         Stage("health endpoint", [health_endpoint], hosts(name)),
-        Stage("update load balancers", [haproxy, bind(drain_by_name, server=name)], LOADBALANCER, serial=1),
+        Stage("update load balancers", [configure_haproxy, bind(drain_by_name, server=name)], LOADBALANCER, serial=1),
         return_to_service(name),
         uninterruptible=True,
         unfinished=still_drained(name, "galera.change_address"),
@@ -171,17 +166,8 @@ def drain_by_name(task: Task, *, server: str) -> Result[None]:
     known = observe_target(task).value.haproxy
     if known is None or server not in {one.name for one in known.backends}:
         return node.skipped(f"HAProxy has no backend {server}")
-    set_server(task, server=server, state="drain")
+    set_backend_state(task, server=server, state="drain")
     return node.result()
-
-
-def open_ports_for(task: Task, *, also: tuple[str, ...]) -> Result[None]:
-    """Open Galera's ports for all members, and for addresses that a member still has."""
-    node = Node(task)
-    galera, _ = get_member_settings(node)
-    sources = [*member_addresses(task.nornir.inventory, galera.cluster_name).values(), *also]
-    opened = firewall(task, purpose="galera", ports=["galera"], sources=list(dict.fromkeys(sources)))
-    return node.skipped(opened.skipped) if opened.skipped else node.result()
 
 
 def restart_with_new_address(task: Task) -> Result[Member]:

@@ -4,23 +4,27 @@ Other domains use these to deploy, back up and judge a cluster, and to give thei
 """
 
 lazy from nornir_stack.tasks.galera.backups.binlog_stream import BINLOG_PORT
-lazy from nornir_stack.tasks.galera.backups.catalog import FOLDER
-lazy from nornir_stack.tasks.galera.backups.embedded import manifest_problem, plan_embedded_backup
-lazy from nornir_stack.tasks.galera.backups.observe import product_blockers
+lazy from nornir_stack.tasks.galera.backups.catalog import FOLDER as GALERA_BACKUP_FOLDER
+lazy from nornir_stack.tasks.galera.backups.embedded import manifest_problem as database_manifest_problem, plan_embedded_backup
+lazy from nornir_stack.tasks.galera.backups.observe import product_blockers as database_product_blockers
 lazy from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
-lazy from nornir_stack.tasks.galera.deploy import deploy, form_cluster, prepare_members
+lazy from nornir_stack.tasks.galera.deploy import deploy as deploy_galera, form_cluster as form_galera_cluster, prepare_members
 lazy from nornir_stack.tasks.galera.listener_probe import MEMBERS_ANSWER, read_listeners
 lazy from nornir_stack.tasks.galera.member.declared import DB
 lazy from nornir_stack.tasks.galera.member.observe import member_status
 lazy from nornir_stack.tasks.galera.member.summary import summarize_member
-lazy from nornir_stack.tasks.galera.recover import recover
-lazy from nornir_stack.tasks.galera.restore import restore_cluster
-lazy from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
+lazy from nornir_stack.tasks.galera.recover import recover as recover_galera
+lazy from nornir_stack.tasks.galera.restore import restore_cluster as restore_galera
+lazy from nornir_stack.tasks.galera.settings import LIBRARY_TLS as GALERA_TLS, Galera
 lazy from nornir_stack.tasks.galera.setup.accounts import quote_identifier
-lazy from nornir_stack.tasks.galera.setup.certificates import certificates
-lazy from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blockers, sync_grants
-lazy from nornir_stack.tasks.galera.setup.password_hashes import native_hash
+lazy from nornir_stack.tasks.galera.setup.certificates import certificates as galera_certificates
+lazy from nornir_stack.tasks.galera.setup.owned_databases import create_owned_databases
 lazy from nornir_stack.tasks.galera.steps.checks import first_synced
-lazy from nornir_stack.tasks.galera.steps.rolling import return_to_service
-lazy from nornir_stack.tasks.galera.steps.shutdown import SHUTDOWN_HOSTS, SKIPPED, require_database_can_stop, stop_database
+lazy from nornir_stack.tasks.galera.steps.rolling import return_to_service as return_member_to_service
+lazy from nornir_stack.tasks.galera.steps.shutdown import (
+    SHUTDOWN_HOSTS as DATABASE_SHUTDOWN_HOSTS,
+    SKIPPED as SKIPPED_HOSTS,
+    require_database_can_stop,
+    stop_database,
+)
 lazy from nornir_stack.tasks.galera.steps.upkeep import MEMBER_UPKEEP

@@ -8,7 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, chain, hosts, join_words, settings_of
 from nornir_stack.tasks.galera.check_tls import TlsState, certificate_problems, observe_tls
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
-from nornir_stack.tasks.galera.planning.restart_order import RestartStep, left_drained, plan_restart_order
+from nornir_stack.tasks.galera.planning.restart_order import RestartStep, left_drained, plan_restart_order, restart_targets
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.certificates import (
     CertificateState,
@@ -121,7 +121,7 @@ def enforcement_blockers(members: Survey[TlsState]) -> list[str]:
 def is_enforced(survey: Survey[ConversionState]) -> bool:
     """Return whether no member accepts unencrypted connections, now or after its next start, and none is still drained."""
     accepts_plain = any(tls.dynamic or tls.accepts_plain for tls in _tls_states(survey).values())
-    return not accepts_plain and not left_drained(_targets(survey))
+    return not accepts_plain and not left_drained(restart_targets(survey))
 
 
 def _tls_states(survey: Survey[ConversionState]) -> Survey[TlsState]:
@@ -136,19 +136,13 @@ def _managed_certificates(survey: Survey[ConversionState]) -> Survey[Certificate
     return Survey(managed)
 
 
-def _targets(survey: Survey[ConversionState]) -> Survey[RollingTarget]:
-    return Survey(
-        {host: one.target for host, one in survey.items()}, survey.missing, survey.hosts, connect_reasons=survey.connect_reasons
-    )
-
-
 def restart_steps(survey: Survey[ConversionState], names: Sequence[str]) -> tuple[RestartStep, ...]:
     """Order the restarts of these members. Without names, complete what an interrupted run left: drained members, or a new configuration.
 
     Raises:
         RefusedError: A host does not answer, the cluster is not healthy, or it has an arbitrator.
     """
-    targets = _targets(survey)
+    targets = restart_targets(survey)
     members = [one.maintenance.member for _, one in targets.items() if one.maintenance]
     if names and any(member.wsrep and member.wsrep.arbitrators for member in members):
         # After its restart a member could not connect to the arbitrator, and so not join.

@@ -1,6 +1,6 @@
 """The health endpoint: load balancers ask each member on a port whether it can have clients. A flag drains the member."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
@@ -13,18 +13,19 @@ from nornir_stack import MySqlClient, Node, RefusedError, Result, parses_argumen
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.loadbalancer.door import check_ports, endpoint, load_balancers
+from nornir_stack.tasks.loadbalancer.door import health_check_ports, load_balancers
 from nornir_stack.tasks.system.door import (
     UNIT_FOLDER,
     firewall,
     is_stale,
     observe,
     probe_http,
-    render,
+    render_own_file,
     service,
     service_status,
     sysctl,
 )
+from nornir_stack.text import format_endpoint
 
 SCRIPT = "/usr/local/sbin/galera-health"
 SOCKET = "galera-health.socket"
@@ -60,7 +61,7 @@ def health_endpoint(task: Task) -> Result[tuple[int, ...]] | Result[None]:
         RefusedError: Another program listens on the port, such as a health check by xinetd (`clustercheck`).
     """
     node = Node(task)
-    ports = check_ports(task.host, task.nornir.inventory)
+    ports = health_check_ports(task.host, task.nornir.inventory)
     if not ports:
         return node.skipped("no load balancer has this host as a backend")
     galera = settings_of(task.host, Galera)
@@ -80,12 +81,14 @@ def health_endpoint(task: Task) -> Result[tuple[int, ...]] | Result[None]:
         "datadir": quote(galera.datadir),
         "full_disk": FULL_DISK_BYTES,
         "script": SCRIPT,
-        "listens": [endpoint(galera.address, port) for port in ports],
+        "listens": [format_endpoint(galera.address, port) for port in ports],
         "clients": " ".join(known_clients(task.host, task.nornir.inventory)),
     }
-    node.write_file(SCRIPT, _render_file("galera-health", values), mode="0755")
-    service_changed = node.write_file(f"{UNIT_FOLDER}/galera-health@.service", _render_file("galera-health@.service", values))
-    socket_changed = node.write_file(f"{UNIT_FOLDER}/{SOCKET}", _render_file(SOCKET, values))
+    node.write_file(SCRIPT, render_own_file(_TEMPLATES / "galera-health.j2", values), mode="0755")
+    service_changed = node.write_file(
+        f"{UNIT_FOLDER}/galera-health@.service", render_own_file(_TEMPLATES / "galera-health@.service.j2", values)
+    )
+    socket_changed = node.write_file(f"{UNIT_FOLDER}/{SOCKET}", render_own_file(_TEMPLATES / f"{SOCKET}.j2", values))
     socket_changed = socket_changed or is_stale(node, SOCKET, [f"{UNIT_FOLDER}/{SOCKET}"], ignore_pending=True)
     if service_changed or socket_changed:
         node.change("systemctl", "daemon-reload", idempotent=True)
@@ -133,7 +136,7 @@ def check_health(task: Task, *, donors: bool = False) -> Result[HealthAnswer]:
         donors: Ask as a listener that also sends clients to donors.
     """
     node = Node(task)
-    ports = check_ports(task.host, task.nornir.inventory) or (9200,)
+    ports = health_check_ports(task.host, task.nornir.inventory) or (9200,)
     address = str(settings_of(task.host, Galera).address)
     path = "/donor-ok" if donors else "/"
     answer = node.gate.read(f"ask {address}:{ports[0]}{path}", lambda: probe_http(node, (address, ports[0]), path))
@@ -163,7 +166,7 @@ def open_ports_for_load_balancers(task: Task) -> Result[None]:
     inventory = task.nornir.inventory
     found = {name: (inventory.hosts[name].hostname, one.address) for name, one in load_balancers(inventory).items()}
     balancers = list(dict.fromkeys(str(address) for both in found.values() for address in both if address))
-    ports = ["3306/tcp", *(f"{port}/tcp" for port in check_ports(task.host, inventory))]
+    ports = ["3306/tcp", *(f"{port}/tcp" for port in health_check_ports(task.host, inventory))]
     opened = firewall(task, purpose="balancers", ports=ports, sources=balancers)
     return node.skipped(opened.skipped) if opened.skipped else node.result()
 
@@ -179,7 +182,3 @@ def set_tcp_retries(task: Task) -> Result[None]:
         return node.skipped("no load balancers share a virtual IP")
     sysctl(task, values={"net.ipv4.tcp_retries2": _TCP_RETRIES}, label="balancers")
     return node.result()
-
-
-def _render_file(name: str, values: Mapping[str, object]) -> str:
-    return render(f"{name}.j2", (_TEMPLATES / f"{name}.j2").read_text(), values)

@@ -26,7 +26,7 @@ from nornir_stack import (
     settings_of,
 )
 from nornir_stack.tasks.galera.settings import Galera, User
-from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, LoadBalancer, find_listener, list_backends
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, LoadBalancer, find_listener
 
 CLIENT_SECONDS = 10
 _NAMES = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_node_name', 'wsrep_node_address', 'hostname')"
@@ -74,8 +74,7 @@ def probe_listener(task: Task, *, listener: str, tries: int = 0, user: str = "")
 def _probe(task: Task, listener: str, tries: int = 0, user: str = "") -> ListenerProbe:
     node = Node(task)
     inventory = task.nornir.inventory
-    balancer, settings = find_listener(inventory, listener, task.host)
-    backends = list_backends(balancer, settings, inventory)
+    balancer, settings, backends = find_listener(inventory, listener, task.host)
     members = {backend.name: settings_of(inventory.hosts[backend.name], Galera) for backend in backends}
     names = {str(galera.address): name for name, galera in members.items()}
     login = choose_user(str(task.host.hostname), members[backends[0].name].users, user)
@@ -111,9 +110,8 @@ def read_listeners(task: Task, *, max_age: float = 1.0) -> tuple[ListenerProbe, 
 
 def _probe_briefly(task: Task, listener: str) -> ListenerProbe:
     """Connect once for each member. Connect more often if other clients took the turn of a member."""
-    inventory = task.nornir.inventory
-    members = len(list_backends(*find_listener(inventory, listener, task.host), inventory))
-    probe = _probe(task, listener, members)
+    _, _, backends = find_listener(task.nornir.inventory, listener, task.host)
+    probe = _probe(task, listener, len(backends))
     return _probe(task, listener) if probe_problems(probe) and not probe.failures else probe
 
 

@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.planning.restart_order import start_command, stop
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
 from nornir_stack.tasks.galera.steps.rolling import safe_to_stop, still_drained
-from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, set_server
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, set_backend_state
 
 
 @chain("galera.remove_member", hosts=DB | LOADBALANCER)
@@ -83,7 +83,7 @@ def removal_chain(survey: Survey[RollingTarget], name: str) -> Chain:
     safe = safe_to_stop(name)
     return Chain(
         name,
-        Stage("drain in load balancers", [bind(set_server, server=name, state="drain")], hosts(*balancers), before=safe),
+        Stage("drain in load balancers", [bind(set_backend_state, server=name, state="drain")], hosts(*balancers), before=safe),
         Stage("set drain flag", [bind(drain, drained=True)], hosts(name)),
         Stage("stop", [stop_and_disable], hosts(name), before=safe, after=is_removed),
         uninterruptible=True,

@@ -15,7 +15,8 @@ from nornir_stack.tasks.galera.backups.restore_observe import read_restore_input
 from nornir_stack.tasks.galera.backups.restore_plan import least_space
 from nornir_stack.tasks.galera.backups.target import Target, future_problems, parse_target
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.system.door import read_text, run_transient_unit
+from nornir_stack.tasks.storage.door import run_transient_unit
+from nornir_stack.tasks.system.door import read_text
 
 _COPY = PRIVATE_SERVER + read_script("backups/copy_tables.sh")
 _NAME = re.compile(r"[A-Za-z0-9_$-]{1,64}")

@@ -26,11 +26,11 @@ from nornir_stack.tasks.galera.backups.restore_observe import read_restore_input
 from nornir_stack.tasks.galera.backups.restore_plan import backup_places, first_replaceable, member_survey
 from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.system.door import RUN_DIRECTORY
+from nornir_stack.tasks.storage.door import BACKUP_RUN_DIRECTORY
 
 _COUNT_LINES = '''awk -v end="$2" 'NF == 2 && $1 < end + 0 { count++ } END { print count + 0 }' "$1"'''
 _RECORD = "tables/results.txt"
-_LOG = f"{RUN_DIRECTORY}/{BACKUP_UNIT}/tables.log"
+_LOG = f"{BACKUP_RUN_DIRECTORY}/{BACKUP_UNIT}/tables.log"
 
 
 @dataclass(frozen=True)

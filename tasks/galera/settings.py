@@ -35,6 +35,7 @@ from nornir_stack.tasks.galera.setup.provider_options import provider_problems
 from nornir_stack.tasks.galera.setup.refused_options import normalize_name, option_problems, option_warnings
 from nornir_stack.tasks.storage.door import BackupBucket
 from nornir_stack.tasks.system.door import Suite, Url, mariadb_notes
+from nornir_stack.values import IPV4
 
 Identifier = Annotated[str, matching(r"[A-Za-z0-9_$]{1,64}", "a plain name: up to 64 letters, digits, _ and $")]
 Setting = Annotated[str, matching(r"[A-Za-z0-9_-]+", "the name of a server setting")]
@@ -51,7 +52,6 @@ _GRANT = re.compile(
 )
 _LOG_FILE_SIZE = Size(96 << 20)
 _GCACHE_SIZE = Size(128 << 20)
-_IPV4 = 4
 _LONGEST_NAME = 64  # of the column mysql.db.Db, with the backslashes
 PARSEC_RELEASE = (11, 6)
 
@@ -171,7 +171,7 @@ class Galera:
     )  # more wsrep_provider_options
 
     def __post_init__(self) -> None:
-        if self.address.version != _IPV4:
+        if self.address.version != IPV4:
             raise ValueError(f"address {self.address} is an IPv6 address. Members need IPv4 addresses")
         if self.sst_method not in self.vendor.sst_methods:
             methods = " or ".join(self.vendor.sst_methods)

@@ -5,7 +5,7 @@ from functools import partial
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Check, ConnectError, Duration, Node, Result, Run, Survey, bind, chain, hosts, join_words, settings_of
+from nornir_stack import Check, Duration, Node, Result, Run, Survey, bind, chain, hosts, join_words, settings_of
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_problems, backend_status
@@ -18,7 +18,7 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
 )
 from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer, load_balancers
-from nornir_stack.tasks.system.door import hosts_file
+from nornir_stack.tasks.system.door import hosts_file, probe_port
 
 FAILOVER_SECONDS = 20.0  # until keepalived takes a free address after its start: four seconds, with reserve
 _CHECK_SECONDS = 10.0  # a backend may restart its health endpoint just now
@@ -75,19 +75,9 @@ def closed_check_ports(task: Task) -> Result[dict[str, str]]:
     closed = {
         name: f"{address}:{port}"
         for (address, port), name in backends.items()
-        if not node.gate.read(f"connect to {address}:{port}", partial(_accepts, node, (address, port)))
+        if node.gate.read(f"connect to {address}:{port}", partial(probe_port, node, (address, port)))
     }
     return node.result(closed)
-
-
-def _accepts(node: Node, target: tuple[str, int]) -> bool:
-    try:
-        node.connection.open_socket(target).close()
-    except ConnectError:
-        if not node.connection.alive:
-            raise
-        return False
-    return True
 
 
 def check_port_problems(survey: Survey[dict[str, str]]) -> list[str]:

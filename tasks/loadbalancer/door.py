@@ -3,26 +3,31 @@
 Other domains use these to deploy load balancers, to drain their backends, and to read who has the virtual IP.
 """
 
-lazy from nornir_stack.tasks.loadbalancer.deploy import deploy, describe_listeners
-lazy from nornir_stack.tasks.loadbalancer.haproxy import check_config, haproxy, install_on_new_host
+lazy from nornir_stack.tasks.loadbalancer.deploy import deploy as deploy_loadbalancer, describe_listeners
+lazy from nornir_stack.tasks.loadbalancer.haproxy import (
+    check_config as check_haproxy_config,
+    haproxy as configure_haproxy,
+    install_on_new_host as install_haproxy,
+)
 lazy from nornir_stack.tasks.loadbalancer.haproxy_config import (
+    PEER_PORT as BALANCER_PEER_PORT,
     CLOUD_PROXY_PORT,
-    DATABASE_PORT,
-    METRICS_PORT,
-    PEER_PORT,
-    endpoint,
+    METRICS_PORT as HAPROXY_METRICS_PORT,
     find_listener,
-    list_backends,
 )
 lazy from nornir_stack.tasks.loadbalancer.haproxy_runtime import (
-    AdminState,
+    AdminState as BackendAdminState,
     HaproxyState,
     backend_status,
-    haproxy_problems,
-    set_server,
+    set_server as set_backend_state,
 )
 lazy from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_ip_problems, virtual_ip_status
 lazy from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
-lazy from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer, check_ports, load_balancers
+lazy from nornir_stack.tasks.loadbalancer.settings import (
+    LOADBALANCER,
+    LoadBalancer,
+    check_ports as health_check_ports,
+    load_balancers,
+)
 lazy from nornir_stack.tasks.loadbalancer.upkeep import BALANCER_UPKEEP
-lazy from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT
+lazy from nornir_stack.tasks.loadbalancer.virtual_ip import ADDRESS_UNITS as VIRTUAL_IP_UNITS

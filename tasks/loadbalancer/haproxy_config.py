@@ -13,14 +13,13 @@ from nornir.core.inventory import Host, Inventory
 from nornir_stack import UsageError, settings_of
 from nornir_stack.inventory import service_address
 from nornir_stack.tasks.loadbalancer.settings import Listener, LoadBalancer, backends_of, load_balancers
-from nornir_stack.tasks.system.door import metrics_clients, render
-from nornir_stack.text import did_you_mean, url_host
-from nornir_stack.values import as_address
+from nornir_stack.tasks.system.door import metrics_clients, render_own_file
+from nornir_stack.text import did_you_mean, format_endpoint
+from nornir_stack.values import MYSQL_PORT, as_address
 
 CONFIG = "/etc/haproxy/haproxy.cfg"
 CHROOT = "/var/lib/haproxy"
 STATE_FILE = f"{CHROOT}/server-state"
-DATABASE_PORT = 3306
 METRICS_PORT = 8405  # the port in the examples of HAProxy's manual
 PEER_PORT = 8406  # load balancers with a common virtual IP ask each other here
 CLOUD_PROXY_PORT = 8079  # at the loopback address. There the HAProxy of a cloud's controller shows that it runs
@@ -63,7 +62,7 @@ def list_backends(balancer: LoadBalancer, listener: Listener, inventory: Invento
     return tuple(
         Backend(
             name,
-            endpoint(address, DATABASE_PORT),
+            format_endpoint(address, MYSQL_PORT),
             (str(address), listener.check_port),
             listener.weights.get(name, 1),
             backup=writer and position > 0,
@@ -101,7 +100,7 @@ def render_config(host: Host, inventory: Inventory, foreign: str = "", before: s
         "begin": _BEGIN,
         "end": _END,
         "sets_globals": not foreign or (f"\n    chroot {CHROOT}\n" in before and not _GLOBAL.search(foreign)),
-        "peer_check": endpoint(mine.address, PEER_PORT) if mine.keepalived and mine.address else "",
+        "peer_check": format_endpoint(mine.address, PEER_PORT) if mine.keepalived and mine.address else "",
         "cloud_proxy_port": CLOUD_PROXY_PORT if mine.keepalived and mine.public else 0,
         "metrics_port": METRICS_PORT,
         "metrics_clients": _metrics_clients(inventory, foreign),
@@ -166,7 +165,7 @@ def _listener_values(mine: LoadBalancer, name: str, listener: Listener, inventor
     allows_donors = listener.allow_donors or (len(backends) == 1 and listener.backend_role == "db")
     return {
         "name": name,
-        "bind": endpoint(mine.virtual_address, listener.port),
+        "bind": format_endpoint(mine.virtual_address, listener.port),
         "writer": listener.mode == "single-writer",
         "balance": listener.balance,
         "check_path": "/donor-ok" if allows_donors else "/",
@@ -187,13 +186,8 @@ def _share_checks(listeners: list[dict[str, Any]]) -> list[dict[str, Any]]:
     return found
 
 
-def endpoint(address: IPv4Address | IPv6Address, port: int) -> str:
-    """Join address and port: `10.0.0.1:3306`, `[fd00::1]:3306`."""
-    return f"{url_host(address)}:{port}"
-
-
-def find_listener(inventory: Inventory, name: str, host: Host) -> tuple[LoadBalancer, Listener]:
-    """Find a listener by its name. A load balancer finds only its own listeners.
+def find_listener(inventory: Inventory, name: str, host: Host) -> tuple[LoadBalancer, Listener, tuple[Backend, ...]]:
+    """Find a listener with its backends by its name. A load balancer finds only its own listeners.
 
     Raises:
         UsageError: No load balancer has a listener with this name.
@@ -202,11 +196,12 @@ def find_listener(inventory: Inventory, name: str, host: Host) -> tuple[LoadBala
     known: list[str] = []
     for balancer in [balancers[host.name]] if host.name in balancers else balancers.values():
         if name in balancer.listeners:
-            return balancer, balancer.listeners[name]
+            listener = balancer.listeners[name]
+            return balancer, listener, list_backends(balancer, listener, inventory)
         known += balancer.listeners
     raise UsageError(f"unknown listener {name!r}{did_you_mean(name, known)}")
 
 
 def render_template(name: str, values: Mapping[str, Any]) -> str:
     """Render the template `NAME.j2` of this folder."""
-    return render(f"{name}.j2", (_TEMPLATES / f"{name}.j2").read_text(), values)
+    return render_own_file(_TEMPLATES / f"{name}.j2", values)

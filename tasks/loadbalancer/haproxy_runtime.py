@@ -109,6 +109,24 @@ class HaproxyState:
         """Each backend with its status, such as `reads/db1 UP`."""
         return [f"{backend.listener}/{backend.name} {backend.status}" for backend in self.backends]
 
+    def list_problems(self) -> list[str]:
+        """Return a problem for each declared backend that gets no traffic from this load balancer."""
+        if not self.running:
+            return ["HAProxy does not answer at its statistics socket"]
+        found = {(backend.listener, backend.name): backend for backend in self.backends}
+        problems = []
+        for listener, name in self.declared:
+            backend = found.get((listener, name))
+            if backend is None:
+                problems.append(f"{listener}: {name} is missing, because HAProxy runs with an older configuration")
+            elif backend.state != "ready":
+                problems.append(f"{listener}: {name} was set to {backend.state}")
+            elif not backend.is_up:
+                problems.append(
+                    f"{listener}: {name} is {backend.status}" + (f": {backend.check_result}" if backend.check_result else "")
+                )
+        return problems
+
 
 def backend_status(task: Task) -> Result[HaproxyState]:
     """Show the state of all backends of this load balancer."""
@@ -232,26 +250,7 @@ def ending_writer_sessions(node: Node, mine: LoadBalancer) -> Iterator[None]:
 def backend_problems(survey: Survey[HaproxyState]) -> list[str]:
     """Return a problem for each backend that is not up on a load balancer."""
     problems = survey.missing_problems()
-    return problems + [f"{host}: {problem}" for host, state in survey.items() for problem in haproxy_problems(state)]
-
-
-def haproxy_problems(state: HaproxyState) -> list[str]:
-    """Return a problem for each declared backend that gets no traffic from this load balancer."""
-    if not state.running:
-        return ["HAProxy does not answer at its statistics socket"]
-    found = {(backend.listener, backend.name): backend for backend in state.backends}
-    problems = []
-    for listener, name in state.declared:
-        backend = found.get((listener, name))
-        if backend is None:
-            problems.append(f"{listener}: {name} is missing, because HAProxy runs with an older configuration")
-        elif backend.state != "ready":
-            problems.append(f"{listener}: {name} was set to {backend.state}")
-        elif not backend.is_up:
-            problems.append(
-                f"{listener}: {name} is {backend.status}" + (f": {backend.check_result}" if backend.check_result else "")
-            )
-    return problems
+    return problems + [f"{host}: {problem}" for host, state in survey.items() for problem in state.list_problems()]
 
 
 def parse_backends(output: str) -> tuple[BackendState, ...]:

@@ -29,6 +29,7 @@ from nornir_stack.tasks.system.door import (
 UNIT = "nornir-stack-virtual-address.service"
 _UNITS = "/etc/systemd/system"
 PUBLIC_UNIT = "nornir-stack-public-address.service"
+ADDRESS_UNITS = (UNIT, PUBLIC_UNIT)
 _PROBE = read_script("virtual_ip.sh")
 
 

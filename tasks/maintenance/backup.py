@@ -28,7 +28,7 @@ from nornir_stack.tasks.maintenance.archives.status import (
     storage_host_of,
 )
 from nornir_stack.tasks.maintenance.settings import Archive, Care
-from nornir_stack.tasks.system.door import new_tls_identity
+from nornir_stack.tasks.storage.door import new_tls_identity
 
 _MODE = "600"
 

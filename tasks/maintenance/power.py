@@ -21,7 +21,14 @@ from nornir_stack import (
     sh,
     shell_hosts,
 )
-from nornir_stack.tasks.galera.door import DB, SHUTDOWN_HOSTS, SKIPPED, recover, require_database_can_stop, stop_database
+from nornir_stack.tasks.galera.door import (
+    DATABASE_SHUTDOWN_HOSTS,
+    DB,
+    SKIPPED_HOSTS,
+    recover_galera,
+    require_database_can_stop,
+    stop_database,
+)
 from nornir_stack.tasks.maintenance.service_state import (
     GROUPS,
     STATE_FILE,
@@ -33,7 +40,7 @@ from nornir_stack.tasks.maintenance.service_state import (
     service_state,
 )
 from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, INSTANCES, redundant_machines
-from nornir_stack.tasks.system.door import AFTER_ANSWER, one_uptime_check, service
+from nornir_stack.tasks.system.door import RUN_AFTER_ANSWER, one_uptime_check, service
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 
 HYPERVISORS = role("hypervisor")
@@ -41,7 +48,7 @@ _VM_STOP_SECONDS = 300.0  # for a VM to switch off. systemd gives each of its se
 _LIST_VMS = ASK_LIBVIRT + "if command -v virsh >/dev/null; then ask_libvirt list --name; fi"
 
 
-@chain("maintenance.shutdown", hosts=shell_hosts | SHUTDOWN_HOSTS)
+@chain("maintenance.shutdown", hosts=shell_hosts | DATABASE_SHUTDOWN_HOSTS)
 def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
     """Stop all services in a safe order, for a power cut.
 
@@ -70,7 +77,7 @@ def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
 
 def partial_stop_blockers(run: Run) -> list[str]:
     """Refuse a limit in a redundant cloud. The shutdown asks no guards, moves no instances, and expects all members to stop."""
-    if redundant_machines(run.inventory) and run.left_out(CLOUD_HOSTS - SKIPPED):
+    if redundant_machines(run.inventory) and run.left_out(CLOUD_HOSTS - SKIPPED_HOSTS):
         return ["Nothing was stopped. This command stops the whole cloud. For one machine, run maintenance.stop_machine."]
     return []
 
@@ -109,7 +116,7 @@ def start_services(run: Run, services: Survey[ServiceState]) -> None:
     run.explain([f"Hosts with stopped services: {', '.join(stopped_hosts) or 'none'}."])
 
     if members:
-        run.include(recover())
+        run.include(recover_galera())
     for group in reversed(GROUPS):
         group_hosts = [host for host, state in services.items() if state.stopped.get(group)]
         if group_hosts:
@@ -259,5 +266,5 @@ def power_off(task: Task) -> Result[None]:
     node = Node(task)
     if task.host.get("connection") == "local":
         return node.skipped("This machine runs the command and stays on. Switch it off by hand.")
-    node.change(*AFTER_ANSWER, "systemctl", "poweroff", description="switch off", diff=f"-{node.name} is on")
+    node.change(*RUN_AFTER_ANSWER, "systemctl", "poweroff", description="switch off", diff=f"-{node.name} is on")
     return node.result()

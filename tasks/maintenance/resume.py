@@ -4,9 +4,8 @@ from collections.abc import Collection
 from functools import partial
 
 from nornir_stack import Chain, Check, OpenStackClient, Run, Stage, Survey, bind, chain, hosts, shell_hosts
-from nornir_stack.tasks.ceph.door import CEPH, cluster_state, set_noout
-from nornir_stack.tasks.ceph.door import service_problems as ceph_problems
-from nornir_stack.tasks.galera.door import DB, recover
+from nornir_stack.tasks.ceph.door import CEPH, ceph_service_problems, ceph_state, set_noout
+from nornir_stack.tasks.galera.door import DB, recover_galera
 from nornir_stack.tasks.maintenance.outage.note import Outage, delete_note, read_note
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
 from nornir_stack.tasks.maintenance.patching.upgrade_host import wait_for_boot
@@ -60,7 +59,7 @@ def end_outage(run: Run, *, outage: Outage) -> None:
         return
     run.stage("wait for hosts", [wait_for_boot], stopped)
     if (stopped & CEPH).resolve(run.inventory):
-        run.stage("wait for Ceph", [], machine, after=Check(cluster_state, ceph_problems, CEPH, timeout=_RETURN_SECONDS))
+        run.stage("wait for Ceph", [], machine, after=Check(ceph_state, ceph_service_problems, CEPH, timeout=_RETURN_SECONDS))
     if outage.ceph_host:
         run.stage("unset noout", [bind(set_noout, wanted=False)], hosts(outage.ceph_host))
     services = run.read(service_state, stopped, name="start")
@@ -94,7 +93,7 @@ def _start_instances(run: Run, outage: Outage) -> None:
     refill_nodes(run, outage.compute_nodes, enable=outage.disabled_nodes, start=outage.instances)
     if members := (hosts(*outage.instance_hosts) & DB).resolve(run.inventory):
         run.stage("wait for members", [wait_for_boot], hosts(*members))
-        run.include(recover())
+        run.include(recover_galera())
 
 
 def unit_problems(survey: Survey[PatchState], *, known: Collection[str]) -> list[str]:

@@ -8,7 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.openstack.door import PROXY_UNIT, all_units
+from nornir_stack.tasks.openstack.door import CLOUD_PROXY_UNIT, openstack_units
 from nornir_stack.tasks.system.door import get_family, list_running
 
 type Group = Literal["services", "web", "messages", "balancer"]
@@ -19,7 +19,7 @@ _FORMAT = StoredFormat("the list of stopped services")
 _UNITS: Mapping[str, tuple[str, ...]] = {
     "web": ("apache2.service", "httpd.service"),
     "messages": ("rabbitmq-server.service", "memcached.service"),
-    "balancer": ("keepalived.service", "haproxy.service", PROXY_UNIT),
+    "balancer": ("keepalived.service", "haproxy.service", CLOUD_PROXY_UNIT),
 }
 
 
@@ -55,7 +55,7 @@ def read_service_state(node: Node) -> ServiceState:
 def list_units(kind: Literal["debian", "redhat"]) -> dict[str, tuple[str, ...]]:
     """List the units of each group, in the order in which they stop. OpenStack's services stop in reverse order."""
     others = {unit for group in _UNITS.values() for unit in group}
-    services = tuple(unit for unit in reversed(all_units(kind)) if unit not in others)
+    services = tuple(unit for unit in reversed(openstack_units(kind)) if unit not in others)
     return {"services": services, **_UNITS}
 
 

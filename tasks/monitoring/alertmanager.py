@@ -8,7 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Secret, UsageError, settings_of
 from nornir_stack.tasks.monitoring.exporters import Program, install_program
 from nornir_stack.tasks.monitoring.settings import Monitoring
-from nornir_stack.tasks.system.door import format_yaml, render
+from nornir_stack.tasks.system.door import format_yaml, render_own_file
 
 CONFIG = "/etc/prometheus/alertmanager.yml"
 # A single Alertmanager needs no port for others. With this port it refuses to start on a host that only has public addresses.
@@ -46,4 +46,4 @@ def render_config(mine: Monitoring, *, host: str) -> str:
             f"{host}: monitoring.webhook is not a valid http:// or https:// URL. Write a space as %20 and a % as %25."
         )
     webhook = Secret(literal=format_yaml(mine.webhook.reveal())) if mine.webhook else None
-    return render(_TEMPLATE.name, _TEMPLATE.read_text(), {"mine": mine, "webhook": webhook, "host": host})
+    return render_own_file(_TEMPLATE, {"mine": mine, "webhook": webhook, "host": host})

@@ -2,8 +2,7 @@
 
 from nornir_stack import Check, Run, chain, shell_hosts
 from nornir_stack.tasks.galera.door import DB, first_synced, member_status
-from nornir_stack.tasks.loadbalancer.door import deploy as deploy_loadbalancer
-from nornir_stack.tasks.loadbalancer.door import require_vrrp_secrets
+from nornir_stack.tasks.loadbalancer.door import deploy_loadbalancer, require_vrrp_secrets
 from nornir_stack.tasks.monitoring.alertmanager import alertmanager
 from nornir_stack.tasks.monitoring.exporters import exporter_account, mysqld_exporter, node_exporter, open_exporter_ports
 from nornir_stack.tasks.monitoring.prometheus import prometheus

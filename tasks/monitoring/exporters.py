@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Result, UsageError, settings_of, sh
 from nornir_stack.tasks.galera.door import Galera
-from nornir_stack.tasks.loadbalancer.door import METRICS_PORT
+from nornir_stack.tasks.loadbalancer.door import HAPROXY_METRICS_PORT
 from nornir_stack.tasks.system.door import (
     check_restart,
     drop_in_path,
@@ -18,7 +18,7 @@ from nornir_stack.tasks.system.door import (
     is_stale,
     metrics_clients,
     packages,
-    render,
+    render_own_file,
     service,
     service_status,
     write_drop_in,
@@ -63,7 +63,7 @@ def exporter_ports(host: Host) -> dict[str, int]:
     if host.has_parent_group("db"):
         ports["mysqld"] = MYSQLD_PORT
     if host.has_parent_group("loadbalancer"):
-        ports["haproxy"] = METRICS_PORT
+        ports["haproxy"] = HAPROXY_METRICS_PORT
     return ports
 
 
@@ -86,7 +86,7 @@ def mysqld_exporter(task: Task) -> Result[bool]:
     It logs in by the socket and needs the account of `exporter_account`.
     """
     node = Node(task)
-    text = _render("exporter.cnf", {"user": ACCOUNT, "socket": get_family(node).path("mariadb-socket")})
+    text = render_own_file(_TEMPLATES / "exporter.cnf.j2", {"user": ACCOUNT, "socket": get_family(node).path("mariadb-socket")})
     return node.result(install_program(task, MYSQLD_EXPORTER, clients=_clients(task), files={LOGIN_FILE: text}))
 
 
@@ -123,7 +123,7 @@ def install_program(task: Task, program: Program, *, clients: tuple[str, ...], f
 
 def render_unit(program: Program, *, clients: tuple[str, ...]) -> str:
     """Return what the unit of a program gets in addition to Debian's."""
-    return _render("program.conf", {"program": program, "clients": clients})
+    return render_own_file(_TEMPLATES / "program.conf.j2", {"program": program, "clients": clients})
 
 
 def exporter_account(task: Task) -> Result[None]:
@@ -155,7 +155,3 @@ def _clients(task: Task) -> tuple[str, ...]:
             "No host with the role 'monitoring' has an address. Add a host to the group 'monitoring', with an address as its hostname."
         )
     return clients
-
-
-def _render(name: str, values: Mapping[str, object]) -> str:
-    return render(f"{name}.j2", (_TEMPLATES / f"{name}.j2").read_text(), values)

@@ -4,19 +4,14 @@ Other domains use these to read the network of a host, and to give it links and 
 """
 
 lazy from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
-lazy from nornir_stack.tasks.networking.links import check_settings, configure_links, links
+lazy from nornir_stack.tasks.networking.links import (
+    links as apply_links,
+    check_settings as check_network_settings,
+    configure_links,
+)
 lazy from nornir_stack.tasks.networking.planning.dns import DnsConfig
 lazy from nornir_stack.tasks.networking.planning.nic_check import nic_blockers
 lazy from nornir_stack.tasks.networking.settings import NetworkSettings
 lazy from nornir_stack.tasks.networking.state.observe import NetworkState, RouteState, read_network
 lazy from nornir_stack.tasks.networking.static_routes import static_routes
-lazy from nornir_stack.tasks.networking.uplink_settings import (
-    Uplink,
-    UplinkMode,
-    UplinkSettings,
-    dhcp_addresses,
-    list_wireless_nics,
-    outside_address,
-    public_ranges,
-    uplink_problems,
-)
+lazy from nornir_stack.tasks.networking.uplink_settings import Uplink, UplinkMode, UplinkSettings, list_wireless_nics

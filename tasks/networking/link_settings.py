@@ -2,13 +2,13 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_network
+from ipaddress import IPv4Interface, IPv4Network, IPv6Interface, IPv6Network, ip_network
 from typing import Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field, Strict
 
 from nornir_stack.settings import Address, Device, Domain, check_network, matching
-from nornir_stack.values import parse_interface
+from nornir_stack.values import AnyNetwork, parse_interface
 
 
 def _interface(value: Any) -> Any:
@@ -19,9 +19,7 @@ def _target(value: Any) -> Any:
     return value if value == "default" else check_network(value)
 
 
-AnyNetwork = IPv4Network | IPv6Network
 AnyInterface = IPv4Interface | IPv6Interface
-AnyAddress = IPv4Address | IPv6Address
 
 Interface = Annotated[AnyInterface, BeforeValidator(_interface)]
 Target = Annotated[AnyNetwork | Literal["default"], BeforeValidator(_target)]

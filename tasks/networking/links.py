@@ -64,7 +64,7 @@ from nornir_stack.tasks.networking.state.inherited import (
     with_kept_options,
 )
 from nornir_stack.tasks.networking.state.observe import NetworkState, dns_of_links, read_network
-from nornir_stack.tasks.networking.uplink_settings import dhcp_addresses, with_uplink_bridges
+from nornir_stack.tasks.networking.uplink_settings import with_uplink_bridges
 from nornir_stack.tasks.system.door import drop_in_path, packages
 
 TIMEOUT = 60.0
@@ -302,7 +302,7 @@ def change_commands(
 def _links_without_lease(settings: NetworkSettings, now: NetworkState) -> list[str]:
     names = []
     for name, link in kernel_devices(settings).items():
-        has_lease = name in now.links and dhcp_addresses(now.links[name])
+        has_lease = name in now.links and now.links[name].dhcp_addresses
         if link.dhcp and not has_lease:
             names.append(name)
     return names

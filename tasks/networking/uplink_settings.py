@@ -7,15 +7,14 @@ from typing import ClassVar, Literal
 
 from nornir.core.inventory import Host, Inventory
 
-from nornir_stack import Node, RefusedError, role, settings_of, sh
+from nornir_stack import Node, RefusedError, settings_of, sh
 from nornir_stack.inventory import Network, networks_of, read_networks
 from nornir_stack.settings import Address, Device, Ipv4, SettingsProblem, Text, join_path
 from nornir_stack.tasks.networking.link_settings import AnyInterface, Link, Route
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, is_virtual_ip
-from nornir_stack.tasks.system.door import IPV4, IPV6
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import as_address
+from nornir_stack.values import IPV4, IPV6, as_address
 
 _LINK_LOCAL = IPv6Network("fe80::/64")  # the kernel gives each link this route
 UplinkMode = Literal["bridged", "routed", "proxy_arp", "nat"]
@@ -45,6 +44,17 @@ class Uplink:
         if len(set(self.addresses.values())) < len(self.addresses):
             raise ValueError("two 'addresses' lead to the same address. Give each its own")
 
+    def public_ranges(self, network: Network) -> tuple[str, ...]:
+        """Return our public addresses in nft's syntax: the planned ones on a shared segment, otherwise the whole network."""
+        if self.mode != "bridged" or not network.floating:
+            return (str(network.cidr),)
+        single = [network.bridge_address, *network.routers, *network.static.values()]
+        ranges = [f"{pool.first}-{pool.last}" for pool in network.floating]
+        outside = [
+            address for address in single if address is not None and not any(address in pool for pool in network.floating)
+        ]
+        return (*ranges, *map(str, outside))
+
 
 @dataclass(frozen=True, kw_only=True)
 class UplinkSettings:
@@ -65,26 +75,25 @@ class UplinkSettings:
         networks, _ = read_networks(inventory.defaults.data)
         for host, settings in mine.items():
             for name in settings.networks:
-                for text in uplink_problems(name, networks, settings):
+                for text in settings.list_problems(name, networks):
                     yield SettingsProblem(host, join_path("networks", name), text)
 
-
-def uplink_problems(name: str, networks: Mapping[str, Network], settings: UplinkSettings) -> Iterator[str]:
-    """Yield errors in the uplink of a network. `networks` is the address plan."""
-    uplink, network = settings.networks[name], networks.get(name)
-    if network is None:
-        yield f"{name!r} is not declared under networks in defaults.yaml{did_you_mean(name, networks)}"
-        return
-    if network.kind != "public":
-        yield f"network {name!r} is private. Set 'kind: public' for it, or remove the uplink."
-    if not isinstance(network.cidr, IPv4Network):
-        yield f"{network.cidr} is IPv6. Uplinks support only IPv4."
-    if uplink.mode != "bridged" and network.gateway is None:
-        yield f"network {name!r} has no 'gateway'. {uplink.bridge} needs it as its own address."
-    for outside, inside in uplink.addresses.items():
-        if outside in network.cidr or inside not in network.cidr:
-            yield f"addresses: '{outside}: {inside}' must lead from an address outside of {network.cidr} to one inside."
-    yield from _device_problems(name, settings)
+    def list_problems(self, name: str, networks: Mapping[str, Network]) -> Iterator[str]:
+        """Yield errors in the uplink of a network. `networks` is the address plan."""
+        uplink, network = self.networks[name], networks.get(name)
+        if network is None:
+            yield f"{name!r} is not declared under networks in defaults.yaml{did_you_mean(name, networks)}"
+            return
+        if network.kind != "public":
+            yield f"network {name!r} is private. Set 'kind: public' for it, or remove the uplink."
+        if not isinstance(network.cidr, IPv4Network):
+            yield f"{network.cidr} is IPv6. Uplinks support only IPv4."
+        if uplink.mode != "bridged" and network.gateway is None:
+            yield f"network {name!r} has no 'gateway'. {uplink.bridge} needs it as its own address."
+        for outside, inside in uplink.addresses.items():
+            if outside in network.cidr or inside not in network.cidr:
+                yield f"addresses: '{outside}: {inside}' must lead from an address outside of {network.cidr} to one inside."
+        yield from _device_problems(name, self)
 
 
 def _device_problems(name: str, settings: UplinkSettings) -> Iterator[str]:
@@ -99,16 +108,6 @@ def _device_problems(name: str, settings: UplinkSettings) -> Iterator[str]:
             yield f"{uplink.interface} is a port of {one.bridge} for network {other!r}. It cannot have another uplink."
 
 
-def outside_address(inventory: Inventory, address: str) -> str:
-    """Return the address at which users reach an address of a public network. It differs behind an uplink with NAT."""
-    for name in role("hypervisor").resolve(inventory):
-        for uplink in settings_of(inventory.hosts[name], UplinkSettings).networks.values():
-            for outside, inside in uplink.addresses.items():
-                if str(inside) == address:
-                    return str(outside)
-    return address
-
-
 def can_join_bridge(link: LinkState) -> bool:
     """Tell whether a device of this kind can be a port of a bridge. A tunnel or another bridge cannot."""
     return link.kind in _BRIDGE_PORT_KINDS
@@ -117,16 +116,6 @@ def can_join_bridge(link: LinkState) -> bool:
 def list_wireless_nics(node: Node) -> tuple[str, ...]:
     """List the NICs for Wi-Fi. An access point drops the frames of guests, so the kernel does not bridge these NICs."""
     return tuple(node.read(sh(_LIST_WIRELESS, label="list the wireless NICs")).lines)
-
-
-def public_ranges(network: Network, uplink: Uplink) -> tuple[str, ...]:
-    """Return our public addresses in nft's syntax: the planned ones on a shared segment, otherwise the whole network."""
-    if uplink.mode != "bridged" or not network.floating:
-        return (str(network.cidr),)
-    single = [network.bridge_address, *network.routers, *network.static.values()]
-    ranges = [f"{pool.first}-{pool.last}" for pool in network.floating]
-    outside = [address for address in single if address is not None and not any(address in pool for pool in network.floating)]
-    return (*ranges, *map(str, outside))
 
 
 def with_uplink_bridges(host: Host, now: NetworkState, created: Mapping[str, str]) -> NetworkSettings:
@@ -171,10 +160,10 @@ def _with_bridged_uplink(host: str, settings: NetworkSettings, uplink: Uplink, n
     addresses, routes = bridge.addresses or interface.addresses, []
     dhcp = bridge.dhcp or interface.dhcp
     states = [now.links[name] for name in (uplink.bridge, uplink.interface) if name in now.links]
-    leaseholder = next(filter(dhcp_addresses, states), None)
+    leaseholder = next((state for state in states if state.dhcp_addresses), None)
     if leaseholder and not (addresses or dhcp):  # written to a file, the address would outlive its lease
         raise RefusedError(
-            f"{host}: {leaseholder.name} has {', '.join(map(str, dhcp_addresses(leaseholder)))} by DHCP. {uplink.bridge} would"
+            f"{host}: {leaseholder.name} has {', '.join(map(str, leaseholder.dhcp_addresses))} by DHCP. {uplink.bridge} would"
             f" take it over. Declare 'networking: {{links: {{{uplink.bridge}: {{kind: bridge, dhcp: true}}}}}}', or a static address there."
         )
     declared_versions = {address.version for address in addresses} | ({IPV4} if dhcp else set())
@@ -190,11 +179,6 @@ def _with_bridged_uplink(host: str, settings: NetworkSettings, uplink: Uplink, n
             moved.append(route)
     links = {**settings.links, uplink.interface: replace(interface, addresses=(), dhcp=False), uplink.bridge: bridge}
     return replace(settings, links=links, routes=tuple(moved))
-
-
-def dhcp_addresses(link: LinkState) -> list[AnyInterface]:
-    """Return the IPv4 addresses that a link has from DHCP."""
-    return [one for one in link.dynamic if one.version == 4]  # noqa: PLR2004
 
 
 def _own_addresses(link: LinkState, version: int) -> tuple[AnyInterface, ...]:

@@ -63,7 +63,7 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
     local_topology,
 )
-from nornir_stack.tasks.system.door import hosts_file, require_strong
+from nornir_stack.tasks.system.door import hosts_file, require_strong_secret
 
 _LOGIN_PAGE = "/horizon/auth/login/"
 _OK = 200
@@ -107,7 +107,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
     inventory = run.inventory
     cloud_settings(inventory, NeutronSettings)  # raises unless the inventory has exactly one cloud
     topology = get_topology(inventory)
-    require_strong(topology.secret)
+    require_strong_secret(topology.secret)
     refuse_doubtful_new_secret(run)
     get_layout(inventory)
     expected_agents(inventory)

@@ -7,34 +7,39 @@ lazy from nornir_stack.tasks.openstack.audit.cloud import audit_cloud
 lazy from nornir_stack.tasks.openstack.backups.checks import (
     check_saved_cloud,
     check_silent_hosts,
-    have_copies,
+    have_copies as others_have_copies,
     silent_host_advice,
 )
 lazy from nornir_stack.tasks.openstack.backups.resources import (
-    POOLS,
+    POOLS as CLOUD_POOLS,
     CloudContents,
-    Resource,
+    Resource as CloudResource,
     cloud_contents,
     compute_ids,
     deleted_instances,
 )
-lazy from nornir_stack.tasks.openstack.backups.restore import create_pools, remaining_steps, require_saved_driver, reset_clients
+lazy from nornir_stack.tasks.openstack.backups.restore import (
+    create_pools as create_cloud_pools,
+    require_saved_driver,
+    reset_clients as reset_cloud_clients,
+    remaining_steps as steps_after_restore,
+)
 lazy from nornir_stack.tasks.openstack.backups.saved_files import service_files
 lazy from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB, INSTANCES, cloud_settings
 lazy from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-lazy from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems
+lazy from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems as require_openstack_systems
 lazy from nornir_stack.tasks.openstack.installation.preflight import check_cloud, refuse_lost_controllers
 lazy from nornir_stack.tasks.openstack.installation.steps import (
     deploy_declared_services,
     finish_cloud,
     prepare_cloud,
-    prepare_hosts,
+    prepare_hosts as prepare_cloud_hosts,
 )
-lazy from nornir_stack.tasks.openstack.nova.nodes.identity import restore_identity
-lazy from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT
+lazy from nornir_stack.tasks.openstack.nova.nodes.identity import restore_identity as restore_compute_identity
+lazy from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT as CLOUD_PROXY_UNIT
 lazy from nornir_stack.tasks.openstack.security.secret_record import RESTORE_MARKER
 lazy from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
-lazy from nornir_stack.tasks.openstack.services.registry import all_units
+lazy from nornir_stack.tasks.openstack.services.registry import all_units as openstack_units
 lazy from nornir_stack.tasks.openstack.topology import (
     CLOUD_CEPH,
     COMPUTE,
@@ -60,4 +65,4 @@ lazy from nornir_stack.tasks.openstack.upkeep.new_secret import apply_new_secret
 lazy from nornir_stack.tasks.openstack.upkeep.purge import PURGE_HOSTS, purge_rows
 lazy from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines, require_machine
 lazy from nornir_stack.tasks.openstack.upkeep.replacement import inspect_compute_node, require_new_machine
-lazy from nornir_stack.tasks.openstack.upkeep.status import report_status
+lazy from nornir_stack.tasks.openstack.upkeep.status import report_status as report_cloud_status

@@ -4,8 +4,7 @@ from cryptography import x509
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, chain, hosts, sh
-from nornir_stack.tasks.galera.door import LIBRARY_TLS
-from nornir_stack.tasks.galera.door import certificates as galera_certificates
+from nornir_stack.tasks.galera.door import GALERA_TLS, galera_certificates
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
@@ -20,13 +19,13 @@ from nornir_stack.tasks.openstack.security.secret_record import require_same_sec
 from nornir_stack.tasks.openstack.services.neutron import OVN_FOLDER, OVN_METADATA_AGENT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, Topology, get_topology
-from nornir_stack.tasks.system.door import expires_soon, list_running, restart_if_stale
+from nornir_stack.tasks.system.door import certificate_expires_soon, list_running, restart_if_stale
 
 # The copy of Galera's CA is not ours to renew.
 _FILES = (
     *(f"{certificates.FOLDER}/{name}.pem" for name in ("ca", "server", "internal", "rabbitmq", "erlang")),
     *(f"{OVN_FOLDER}/{name}.pem" for name in ("host", "root", *OVN_CLIENTS)),
-    LIBRARY_TLS.cert,
+    GALERA_TLS.cert,
     f"{certificates.QEMU_FOLDER}/server-key.pem",
 )
 _PRINT = """for file; do
@@ -43,8 +42,8 @@ def renew_certificates(run: Run) -> None:
     """
     refuse_other_shape(run)
     found = run.read(expiring_certificates, OPENSTACK_HOSTS | CLOUD_DB, name="certificates")
-    due = [host for host, files in found.items() if set(files) - {LIBRARY_TLS.cert}]
-    if any(LIBRARY_TLS.cert in files for files in found.values()):
+    due = [host for host, files in found.items() if set(files) - {GALERA_TLS.cert}]
+    if any(GALERA_TLS.cert in files for files in found.values()):
         run.include(galera_certificates())
     if due:
         controllers = run.read(check_inventory_is_deployed, CONTROLLER, name="controller")
@@ -69,7 +68,7 @@ def expiring_certificates(task: Task) -> Result[tuple[str, ...]]:
 
 def _is_due(text: str) -> bool:
     try:
-        return expires_soon(x509.load_pem_x509_certificate(text.encode()))
+        return certificate_expires_soon(x509.load_pem_x509_certificate(text.encode()))
     except ValueError:
         return True
 

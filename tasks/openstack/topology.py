@@ -6,7 +6,7 @@ from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Secret, UsageError, role, settings_of
-from nornir_stack.tasks.ceph.door import CEPH, count_copies, derive_uuid
+from nornir_stack.tasks.ceph.door import CEPH, count_ceph_copies, derive_ceph_uuid
 from nornir_stack.tasks.loadbalancer.door import LoadBalancer
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS, CLOUD_DB, INSTANCES
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
@@ -25,7 +25,6 @@ from nornir_stack.text import did_you_mean
 CONTROLLER, STORAGE = role("controller"), role("storage")
 NETWORK, COMPUTE = role("network"), role("compute")
 CLOUD_CEPH = CEPH - INSTANCES
-DATABASE_PORT = 3306
 _CLOUD_WIDE = ("secret", "admin_password", "region", "https", "network_driver", "balancer_driver", "listener")
 CONVERT = "For a cloud that runs without virtual IPs, run site.convert_cloud."
 _WITHOUT_VIRTUAL_IPS = """\
@@ -185,8 +184,8 @@ def _ceph_storage(inventory: Inventory) -> CephStorage | None:
     compute_nodes = COMPUTE.resolve(inventory)
     if not (compute_nodes and CLOUD_CEPH.resolve(inventory)):
         return None
-    secrets = {user: derive_uuid(inventory, f"libvirt {user}") for user in ("nova", "cinder")}
-    return CephStorage(secrets=secrets, copies=count_copies(inventory), compute_nodes=len(compute_nodes))
+    secrets = {user: derive_ceph_uuid(inventory, f"libvirt {user}") for user in ("nova", "cinder")}
+    return CephStorage(secrets=secrets, copies=count_ceph_copies(inventory), compute_nodes=len(compute_nodes))
 
 
 def controller_settings(inventory: Inventory) -> OpenStackSettings:

@@ -10,7 +10,7 @@ from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, 
 from nornir_stack.tasks.galera.door import plan_embedded_backup
 from nornir_stack.tasks.openstack.door import (
     CONTROLLER,
-    Resource,
+    CloudResource,
     check_saved_cloud,
     check_silent_hosts,
     cloud_contents,
@@ -18,7 +18,7 @@ from nornir_stack.tasks.openstack.door import (
     compute_ids,
     deleted_instances,
     get_topology,
-    have_copies,
+    others_have_copies,
     service_files,
     silent_host_advice,
 )
@@ -50,7 +50,7 @@ from nornir_stack.tasks.site.backups.store import (
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, FAILED_CHECK, failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
-from nornir_stack.tasks.storage.door import LAST_BACKUP, LastBackup, format_record
+from nornir_stack.tasks.storage.door import LAST_BACKUP, LastBackup
 from nornir_stack.tasks.system.door import write_own_file
 from nornir_stack.tasks.vm.door import HYPERVISORS, machine_of
 from nornir_stack.text import join_words, shorten_list
@@ -107,7 +107,7 @@ def backup(run: Run) -> None:
 def silent_host_blockers(states: Survey[HostState], inventory: Inventory, store: Store) -> list[str]:
     """Name the hosts without an answer, unless the others have all their data."""
     blockers = states.missing_problems()
-    if not states.failed and have_copies(inventory, states.missing):
+    if not states.failed and others_have_copies(inventory, states.missing):
         if store.host not in states.missing:
             return []
         return [*blockers, f"{store.host} has the store. Start it, or set another 'host' or a 'bucket' under 'site_backup'."]
@@ -167,7 +167,7 @@ def _save_cloud(run: Run, states: Survey[HostState], store: Store, controller: s
     run.warn(comparison.describe_differences())
 
 
-def _choose_disks(run: Run, store: Store, controller: str) -> tuple[Sequence[Resource], dict[str, str]]:
+def _choose_disks(run: Run, store: Store, controller: str) -> tuple[Sequence[CloudResource], dict[str, str]]:
     """Return all resources, and the disks to save, each with its owner in words."""
     projects = cloud_settings(run.inventory, BackupSettings).projects
     existing = read_from(run, store.manager, list_disks, name="Ceph")
@@ -184,7 +184,7 @@ def _choose_disks(run: Run, store: Store, controller: str) -> tuple[Sequence[Res
 
 
 def build_manifest(
-    inventory: Inventory, states: Mapping[str, HostState], resources: Sequence[Resource], *, database_backup: str
+    inventory: Inventory, states: Mapping[str, HostState], resources: Sequence[CloudResource], *, database_backup: str
 ) -> Manifest:
     """Describe the hosts as a restore expects them. `save_manifest` adds the parts."""
     mounts = {}
@@ -276,5 +276,5 @@ def record_backup(task: Task, *, record: LastBackup) -> Result[None]:
     """Note the last backup, for `maintenance.check_health`, and so that its loss does not go unnoticed."""
     node = Node(task)
     node.make_directory(LAST_BACKUP.rpartition("/")[0])
-    write_own_file(node, LAST_BACKUP, format_record(record))
+    write_own_file(node, LAST_BACKUP, record.format_record())
     return node.result()

@@ -1,10 +1,9 @@
 """`site.deploy_cloud`: from the hypervisors to an instance, in one run with one report."""
 
 from nornir_stack import DeviceClient, LibvirtClient, OpenStackClient, Run, chain
-from nornir_stack.tasks.ceph.door import check_disks as check_ceph_disks
-from nornir_stack.tasks.ceph.door import deploy as deploy_ceph
-from nornir_stack.tasks.galera.door import deploy as deploy_galera
-from nornir_stack.tasks.loadbalancer.door import deploy as deploy_loadbalancer
+from nornir_stack.tasks.ceph.door import check_ceph_disks, deploy_ceph
+from nornir_stack.tasks.galera.door import deploy_galera
+from nornir_stack.tasks.loadbalancer.door import deploy_loadbalancer
 from nornir_stack.tasks.openstack.door import (
     CLOUD,
     CLOUD_CEPH,
@@ -13,9 +12,9 @@ from nornir_stack.tasks.openstack.door import (
     deploy_declared_services,
     finish_cloud,
     prepare_cloud,
-    prepare_hosts,
+    prepare_cloud_hosts,
     refuse_lost_controllers,
-    require_systems,
+    require_openstack_systems,
 )
 from nornir_stack.tasks.site.machines.requirements import check_machines
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, deploy_machines
@@ -46,7 +45,7 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
 def check_site(run: Run, confirm: str) -> list[str]:
     """Refuse hosts and settings that would stop the deployment. Return the machines that cannot try KVM yet."""
     # The VMs may not exist yet. `openstack.deploy` checks them later.
-    require_systems(run, (HYPERVISORS | OPENSTACK_HOSTS) - VMS)
+    require_openstack_systems(run, (HYPERVISORS | OPENSTACK_HOSTS) - VMS)
     untried_kvm = check_machines(run)
     check_cloud(run)
     if CLOUD_CEPH.resolve(run.inventory) and not (CLOUD_CEPH & VMS).resolve(run.inventory):
@@ -56,7 +55,7 @@ def check_site(run: Run, confirm: str) -> list[str]:
 
 def deploy_storage(run: Run, confirm: str) -> None:
     """Deploy the names of the hosts, and Ceph."""
-    prepare_hosts(run)
+    prepare_cloud_hosts(run)
     if CLOUD_CEPH.resolve(run.inventory):
         run.include(deploy_ceph(confirm=confirm))
 

@@ -6,13 +6,22 @@ from collections.abc import Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, chain
-from nornir_stack.tasks.galera.door import DB, MEMBERS_ANSWER, form_cluster, prepare_members, read_listeners, summarize_member
-from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, describe_listeners, require_vrrp_secrets
-from nornir_stack.tasks.loadbalancer.door import deploy as deploy_loadbalancer
-from nornir_stack.tasks.loadbalancer.door import install_on_new_host as install_haproxy
-from nornir_stack.tasks.web.door import WEB, last_page
-from nornir_stack.tasks.web.door import deploy as deploy_web
-from nornir_stack.tasks.web.door import install_on_new_host as install_apache
+from nornir_stack.tasks.galera.door import (
+    DB,
+    MEMBERS_ANSWER,
+    form_galera_cluster,
+    prepare_members,
+    read_listeners,
+    summarize_member,
+)
+from nornir_stack.tasks.loadbalancer.door import (
+    LOADBALANCER,
+    deploy_loadbalancer,
+    describe_listeners,
+    install_haproxy,
+    require_vrrp_secrets,
+)
+from nornir_stack.tasks.web.door import WEB, deploy_web, install_apache, last_test_page
 
 
 @chain("site.deploy_database", hosts=DB | LOADBALANCER | WEB)
@@ -39,7 +48,7 @@ def _deploy_galera(run: Run, *, lost: Sequence[str]) -> None:
     # After Galera's checks, which refuse before any change. A host that fails here stops the chain only at its later stage.
     others = (LOADBALANCER | WEB) - DB
     run.stage("install on other hosts", [install_early], others, background=True, max_failures=sys.maxsize)
-    form_cluster(run, tuple(lost))
+    form_galera_cluster(run, tuple(lost))
 
 
 def install_early(task: Task) -> Result[None]:
@@ -63,7 +72,7 @@ def show_summary(task: Task) -> Result[str]:
     elif host.has_parent_group("loadbalancer"):
         text = "; ".join(f"{probe.listener}: {_answers(probe.answered)}" for probe in read_listeners(task))
     else:
-        text = f"page: {_answers([fetch.member for fetch in last_page(task).value])}"
+        text = f"page: {_answers([fetch.member for fetch in last_test_page(task).value])}"
     return node.result(text)
 
 

@@ -1,8 +1,8 @@
 """`site.replace_machine`: let an empty machine take the place of one that is lost for good."""
 
 from nornir_stack import Chain, DeviceClient, LibvirtClient, OpenStackClient, Run, chain, hosts
-from nornir_stack.tasks.ceph.door import has_noout, replace_host
-from nornir_stack.tasks.galera.door import return_to_service
+from nornir_stack.tasks.ceph.door import has_noout, replace_ceph_host
+from nornir_stack.tasks.galera.door import return_member_to_service
 from nornir_stack.tasks.openstack.door import CLOUD_CEPH, CLOUD_DB, full_redundancy, inspect_compute_node, require_new_machine
 from nornir_stack.tasks.site.deploy_cloud import SITE_HOSTS, check_site, deploy_services, deploy_storage
 from nornir_stack.tasks.vm.door import deploy_machines, machine_of
@@ -28,7 +28,7 @@ def replace_machine(run: Run, *, machine: str, fenced: str = "", confirm: str = 
 
     deploy_machines(run, untried_kvm)
     if machine in CLOUD_CEPH.resolve(run.inventory):
-        run.include(replace_host(host=machine, confirm=confirm))
+        run.include(replace_ceph_host(host=machine, confirm=confirm))
     if compute and compute.is_lost and run.dry_run:  # the deployment would still find the old members
         run.explain([f"Then {machine} gets the services of the cloud, and joins their clusters."])
         return
@@ -50,7 +50,7 @@ def _end_maintenance(run: Run, machine: str) -> None:
     inventory = run.inventory
     members = [name for name in CLOUD_DB.resolve(inventory) if machine_of(inventory, name) == machine]
     if members:
-        run.include(Chain("return to service", *map(return_to_service, members)))
+        run.include(Chain("return to service", *map(return_member_to_service, members)))
     flags = run.read(has_noout, hosts(machine) & CLOUD_CEPH, name="flags of Ceph", allow_missing=True)
     run.warn(flags.unreachable_problems())
     if any(flags.values()):

@@ -5,20 +5,20 @@ from collections.abc import Mapping, Sequence
 from nornir.core.task import Task
 
 from nornir_stack import DeviceClient, LibvirtClient, Node, OpenStackClient, Result, Run, bind, chain, hosts
-from nornir_stack.tasks.galera.door import RestoreRequest, restore_cluster
+from nornir_stack.tasks.galera.door import RestoreRequest, restore_galera
 from nornir_stack.tasks.openstack.door import (
     CLOUD,
     CLOUD_DB,
     COMPUTE,
     CONTROLLER,
-    Resource,
+    CloudResource,
     cloud_contents,
-    create_pools,
+    create_cloud_pools,
     get_topology,
     reboot_failed_instances,
-    remaining_steps,
-    reset_clients,
-    restore_identity,
+    reset_cloud_clients,
+    restore_compute_identity,
+    steps_after_restore,
 )
 from nornir_stack.tasks.site.backups.catalog import DATABASES, DISK, FILES, Backup, Manifest, choose_backup, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
@@ -148,14 +148,14 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     empty = [host for host, state in states.items() if not state.has_survived and state.restore_phase in {"", BEGUN}]
     # Before the first disk, so that a later run cannot add the disks of another backup.
     run.stage("mark as begun", [bind(mark_restore, label=backup.label, phase=BEGUN)], hosts(*empty))
-    create_pools(run)
+    create_cloud_pools(run)
     run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(get_store(inventory).manager))
     for host, uuid in manifest.compute_ids.items():
         if host in empty and FILES + host not in backup.parts:  # it was down during the backup
-            run.stage(f"identity of {host}", [bind(restore_identity, uuid=uuid)], hosts(host))
+            run.stage(f"identity of {host}", [bind(restore_compute_identity, uuid=uuid)], hosts(host))
     has_files = bind(mark_restore, label=backup.label, phase=HAS_FILES)
     run.stage("files", [bind(restore_files, parts=backup.parts), has_files], hosts(*empty))
-    reset_clients(run, [host for host in COMPUTE.resolve(inventory) if states[host].has_survived])
+    reset_cloud_clients(run, [host for host in COMPUTE.resolve(inventory) if states[host].has_survived])
 
     member = CLOUD_DB.resolve(inventory)[0]
     run.stage("fetch databases", [bind(fetch_databases, snapshot=backup.parts[DATABASES])], hosts(member))
@@ -166,7 +166,7 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
 
 @chain("restore databases", hosts=CLOUD_DB)
 def _restore_databases(run: Run, label: str) -> None:
-    restore_cluster(run, RestoreRequest(backup=label, backup_first=False))
+    restore_galera(run, RestoreRequest(backup=label, backup_first=False))
 
 
 def _check_resources(run: Run, manifest: Manifest) -> None:
@@ -186,11 +186,11 @@ def _check_resources(run: Run, manifest: Manifest) -> None:
     states = run.read(wait, COMPUTE, name="instances", allow_missing=True)
     run.warn(stopped_warnings(expected, states))
     run.warn(running_warnings(contents.resources, states))
-    run.warn(remaining_steps(inventory))
+    run.warn(steps_after_restore(inventory))
     run.explain([f"A host that was empty has its old /etc in {OLD_SYSTEM}, for anything that you had added by hand."])
 
 
-def wait_for_instances(task: Task, *, expected: Sequence[Resource]) -> Result[HostState]:
+def wait_for_instances(task: Task, *, expected: Sequence[CloudResource]) -> Result[HostState]:
     """Wait until those of these instances run that belong to this compute node. Return its state, even if they do not."""
     node = Node(task)
     own = {instance.id for instance in expected if instance.host == node.name}

@@ -5,9 +5,9 @@ import time
 from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, Result, Run, UsageError, bind, chain
-from nornir_stack.tasks.maintenance.door import read_note
+from nornir_stack.tasks.maintenance.door import read_outage_note
 from nornir_stack.tasks.monitoring.door import MONITORING
-from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_HOSTS, get_topology, report_status
+from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_HOSTS, get_topology, report_cloud_status
 from nornir_stack.tasks.system.door import write_textfile
 
 
@@ -25,7 +25,7 @@ def status(run: Run, *, textfile: str = "") -> None:
         raise UsageError("This cloud does not have Ceph, as that of `init --cloud` has. Run maintenance.check_health.")
     if textfile and not MONITORING.resolve(run.inventory):
         raise UsageError("textfile= needs a host with the role monitoring.")
-    cloud = report_status(run, read_outage=read_note)
+    cloud = report_cloud_status(run, read_outage=read_outage_note)
     if textfile:
         write = bind(write_metrics, folder=textfile, works=cloud.works, is_complete=not cloud.problems)
         run.stage("metrics", [write], MONITORING)

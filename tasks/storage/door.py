@@ -1,11 +1,25 @@
 """The door of `storage`: other domains import from here, and from no other module of it.
 
-Other domains use these for volume groups and NFS, and for what all backups share: expiry, buckets and the last record.
+Other domains use these for volume groups and NFS, and for what all backups share: transport, expiry, buckets and the last record.
 """
 
+lazy from nornir_stack.tasks.storage.backups.between_hosts import (
+    RECEIVE_UNIT,
+    PORT as TRANSFER_PORT,
+    new_tls_identity,
+    socat_send,
+    start_receiver,
+    wait_received,
+)
 lazy from nornir_stack.tasks.storage.backups.bucket import BackupBucket
 lazy from nornir_stack.tasks.storage.backups.expiry import LABEL_TIME, Retention, parse_age
-lazy from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, LastBackup, format_record, parse_record
+lazy from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, LastBackup, parse_record as parse_backup_record
+lazy from nornir_stack.tasks.storage.backups.transient_unit import (
+    RUN_DIRECTORY as BACKUP_RUN_DIRECTORY,
+    DAY_SECONDS,
+    run_transient_unit,
+    show_unit_transfer,
+)
 lazy from nornir_stack.tasks.storage.lvm import volume_groups
 lazy from nornir_stack.tasks.storage.nfs import nfs_exports
 lazy from nornir_stack.tasks.storage.settings import Storage

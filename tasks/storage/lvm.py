@@ -7,7 +7,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Size, UsageError, command, parses_arguments, read_script, settings_of, sh
 from nornir_stack.tasks.storage.lvm_plan import LvmState, LvmStep, parse_lvm, plan_logical_volume, plan_volume_group
 from nornir_stack.tasks.storage.settings import Storage
-from nornir_stack.tasks.system.door import WIPE, get_family, packages, read_disk
+from nornir_stack.tasks.system.door import WIPE_DISK_SCRIPT, get_family, packages, read_disk
 
 _PROBE = read_script("lvm_probe.sh")
 
@@ -48,7 +48,7 @@ def volume_group(task: Task, *, group: str, devices: Sequence[str], confirm: str
 def _run_step(node: Node, group: str, step: LvmStep) -> None:
     listed = " ".join(step.devices)
     if step.action == "wipe":
-        node.change(sh(WIPE, listed), description=f"wipe {listed}, as confirmed")
+        node.change(sh(WIPE_DISK_SCRIPT, listed), description=f"wipe {listed}, as confirmed")
         return
     # Without --yes, LVM itself also refuses a disk with a signature.
     program = "vgcreate" if step.action == "create" else "vgextend"

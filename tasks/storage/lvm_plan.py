@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from nornir_stack import RefusedError, Size
-from nornir_stack.tasks.system.door import Disk, check_unused, check_usable, wipe_steps
+from nornir_stack.tasks.system.door import Disk, wipe_steps
 
 _EXTENT = 4 << 20  # LVM's default. Logical volumes have whole extents.
 
@@ -43,7 +43,7 @@ def plan_volume_group(group: str, disks: Sequence[Disk], current: LvmState, conf
     """
     unclaimed, new = [], []
     for disk in disks:
-        check_usable(disk)
+        disk.check_usable()
         if disk.path in current.physical_volumes:
             other = current.physical_volumes[disk.path]
             if other == group:
@@ -53,7 +53,7 @@ def plan_volume_group(group: str, disks: Sequence[Disk], current: LvmState, conf
                     f"{disk} is in the volume group {other}. Remove it there (vgreduce), or choose another disk."
                 )
         else:
-            check_unused(disk)
+            disk.check_unused()
             unclaimed.append(disk)
         new.append(disk.path)
     if not new:

@@ -3,42 +3,32 @@
 Other domains use these to install, configure and watch a host: packages, units, files, firewalls, keys and probes.
 """
 
-lazy from nornir_stack.tasks.system.disks.data_disk import WIPE
-lazy from nornir_stack.tasks.system.disks.plan import check_unused, check_usable, wipe_steps
+lazy from nornir_stack.tasks.system.disks.data_disk import WIPE as WIPE_DISK_SCRIPT
+lazy from nornir_stack.tasks.system.disks.plan import wipe_steps
 lazy from nornir_stack.tasks.system.disks.state import Disk, read_disk
 lazy from nornir_stack.tasks.system.distributions import Family
 lazy from nornir_stack.tasks.system.facts import facts, get_family, read_facts
-lazy from nornir_stack.tasks.system.files.between_hosts import (
-    PORT,
-    RECEIVE_UNIT,
-    new_tls_identity,
-    socat_send,
-    start_receiver,
-    wait_received,
-)
-lazy from nornir_stack.tasks.system.files.line_and_block import line
+lazy from nornir_stack.tasks.system.files.line_and_block import line as ensure_line
 lazy from nornir_stack.tasks.system.files.own_files import write_own_file
-lazy from nornir_stack.tasks.system.files.templates import format_yaml, render
+lazy from nornir_stack.tasks.system.files.templates import format_yaml, render_own_file
 lazy from nornir_stack.tasks.system.firewalls.deny_tables import (
     PRIVATE_RANGES,
-    format_chain,
-    format_names,
-    format_set,
-    format_tables,
-    has_tables,
-    reload_drop_in,
+    format_chain as format_nft_chain,
+    format_names as format_nft_names,
+    format_set as format_nft_set,
+    format_tables as format_nft_tables,
+    has_tables as has_nft_tables,
+    reload_drop_in as nft_reload_drop_in,
 )
 lazy from nornir_stack.tasks.system.firewalls.open_ports import firewall
-lazy from nornir_stack.tasks.system.firewalls.rules import IPV4, IPV6, Network
 lazy from nornir_stack.tasks.system.hostnames import hosts_file
 lazy from nornir_stack.tasks.system.keys.certificate_authority import (
-    authority_certificate,
+    expires_soon as certificate_expires_soon,
     certificate_names,
     choose_authority_text,
     derive_authority,
-    expires_soon,
     is_own_authority,
-    is_valid,
+    is_valid as is_valid_certificate,
     new_authority,
     read_recent_file,
     read_secret_file,
@@ -47,10 +37,16 @@ lazy from nornir_stack.tasks.system.keys.certificate_authority import (
 )
 lazy from nornir_stack.tasks.system.keys.derived_ssh_keys import derive_public_key, write_private_key
 lazy from nornir_stack.tasks.system.keys.known_hosts import add_known_host, generate_host_key
-lazy from nornir_stack.tasks.system.keys.master_secret import RECORD, derive, derive_lasting, next_secret, require_strong
+lazy from nornir_stack.tasks.system.keys.master_secret import (
+    RECORD as SECRET_RECORD,
+    derive as derive_from_secret,
+    derive_lasting,
+    next_secret,
+    require_strong as require_strong_secret,
+)
 lazy from nornir_stack.tasks.system.metrics.clients import metrics_clients
 lazy from nornir_stack.tasks.system.metrics.textfile import write_textfile
-lazy from nornir_stack.tasks.system.probes.http import probe_http
+lazy from nornir_stack.tasks.system.probes.http import probe_http, probe_port
 lazy from nornir_stack.tasks.system.probes.present_state import (
     find_text,
     has_file,
@@ -61,21 +57,26 @@ lazy from nornir_stack.tasks.system.probes.present_state import (
     succeeds,
 )
 lazy from nornir_stack.tasks.system.probes.ssh import ssh_check
-lazy from nornir_stack.tasks.system.reboot import AFTER_ANSWER, REBOOT_SECONDS, own_boot_id, start_reboot
+lazy from nornir_stack.tasks.system.reboot import REBOOT_SECONDS, AFTER_ANSWER as RUN_AFTER_ANSWER, own_boot_id, start_reboot
 lazy from nornir_stack.tasks.system.selinux import file_context
 lazy from nornir_stack.tasks.system.settings import PublicKey, Suite, System, Url
 lazy from nornir_stack.tasks.system.software.automatic_updates import exclude_from_updates
 lazy from nornir_stack.tasks.system.software.packages import (
-    LOCK_SECONDS,
-    MANAGERS,
-    TRANSACTION_SECONDS,
+    LOCK_SECONDS as PACKAGE_LOCK_SECONDS,
+    MANAGERS as PACKAGE_MANAGERS,
+    TRANSACTION_SECONDS as PACKAGE_TRANSACTION_SECONDS,
     download_packages,
     packages,
     upgrade_packages,
 )
 lazy from nornir_stack.tasks.system.software.repositories import repository
-lazy from nornir_stack.tasks.system.software.transaction import PackageTransaction, Simulation
-lazy from nornir_stack.tasks.system.supported_systems import KVM, PACKSTACK, PERCONA, mariadb_notes
+lazy from nornir_stack.tasks.system.software.transaction import Simulation as PackageSimulation, PackageTransaction
+lazy from nornir_stack.tasks.system.supported_systems import (
+    KVM as KVM_SUPPORT,
+    PACKSTACK as PACKSTACK_SUPPORT,
+    PERCONA as PERCONA_SUPPORT,
+    mariadb_notes,
+)
 lazy from nornir_stack.tasks.system.sysctl import sysctl
 lazy from nornir_stack.tasks.system.systemd.require_mount import require_mount
 lazy from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale, restart_if_stale
@@ -84,19 +85,11 @@ lazy from nornir_stack.tasks.system.systemd.services import (
     check_restart,
     list_running,
     one_uptime_check,
-    read_unit,
     reload_service,
     restart_service,
     restart_unit,
     service,
     service_status,
-)
-lazy from nornir_stack.tasks.system.systemd.transient_unit import (
-    DAY_SECONDS,
-    RUN_DIRECTORY,
-    TLS_FILE,
-    run_transient_unit,
-    show_unit_transfer,
 )
 lazy from nornir_stack.tasks.system.systemd.unit_files import UNIT_FOLDER, drop_in_path, write_drop_in, write_unit_file
 lazy from nornir_stack.tasks.system.upkeep import Finding, RoleState, Upkeep, unchecked_hosts

@@ -11,7 +11,7 @@ from nornir.core.task import Task
 lazy from libvirt import VIR_DOMAIN_XML_INACTIVE, VIR_DOMAIN_XML_SECURE, virConnect
 
 from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, Size, read_script, settings_of, sh
-from nornir_stack.tasks.system.door import KVM, add_known_host, generate_host_key, observe
+from nornir_stack.tasks.system.door import KVM_SUPPORT, add_known_host, generate_host_key, observe
 from nornir_stack.tasks.vm import hotplug
 from nornir_stack.tasks.vm.disks import volumes
 from nornir_stack.tasks.vm.disks.volumes import Volume, VolumeSpec
@@ -213,7 +213,7 @@ def _create_vm(node: Node, host: Host, vm: VmSettings, state: HypervisorState) -
         kvm=_has_kvm(node, settings.accelerator, image),
     )
     if spec.kvm:
-        node.explain(KVM.notes())
+        node.explain(KVM_SUPPORT.notes())
     xml = domain_xml(spec)
 
     def define(link: virConnect) -> None:

@@ -34,15 +34,12 @@ from nornir_stack.tasks.networking.door import (
     NetworkSettings,
     NetworkState,
     UplinkSettings,
-    check_settings,
+    check_network_settings,
     configure_links,
-    dhcp_addresses,
-    public_ranges,
     read_network,
     static_routes,
-    uplink_problems,
 )
-from nornir_stack.tasks.system.door import IPV4, PRIVATE_RANGES, has_tables, observe, reload_drop_in
+from nornir_stack.tasks.system.door import PRIVATE_RANGES, has_nft_tables, nft_reload_drop_in, observe
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.tasks.vm.libvirt_xml.network import bridge_of, has_own_bridge
 from nornir_stack.tasks.vm.networks import check_management_path, list_bridge_ports
@@ -58,6 +55,7 @@ from nornir_stack.tasks.vm.uplinks.firewall_rules import (
     rules,
 )
 from nornir_stack.tasks.vm.uplinks.proxy_arp import is_limited, proxy_arp_interfaces, set_proxy_arp, start_lines, stop_lines
+from nornir_stack.values import IPV4
 
 # Hosts have files of these names. New names would leave the old rules loaded.
 RULES = "/etc/nornir-stack/external.nft"
@@ -137,7 +135,7 @@ def load_uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges
     problems = [
         f"{node.name}: {join_path(UplinkSettings.key, 'networks', name)}: {text}"
         for name in settings.networks
-        for text in uplink_problems(name, plan, settings)
+        for text in settings.list_problems(name, plan)
     ]
     refuse(problems)
     state = read_network(node)
@@ -197,7 +195,7 @@ def _check_next_links(node: Node, bridge: str) -> None:
     """Refuse the settings that `networking.links` would refuse only when the network has stopped."""
     now = read_network(node)
     others = {name: link for name, link in now.links.items() if name != bridge}
-    check_settings(node, replace(now, links=others), {})
+    check_network_settings(node, replace(now, links=others), {})
 
 
 def has_public_network(host: Host) -> bool:
@@ -273,12 +271,12 @@ def _public_network(task: Task, name: str, state: NetworkState) -> PublicNetwork
     inventory = task.nornir.inventory
     others = [inventory.hosts[other] for other in HYPERVISORS.resolve(inventory) if other != task.host.name]
     link = state.links.get(uplink.interface)
-    addresses = [*link.addresses, *dhcp_addresses(link)] if link else []
+    addresses = [*link.addresses, *link.dhcp_addresses] if link else []
     return PublicNetwork(
         mode=uplink.mode,
         interface=uplink.interface,
         bridge=uplink.bridge,
-        ranges=public_ranges(network, uplink),
+        ranges=uplink.public_ranges(network),
         gateway="" if uplink.mode == "bridged" else str(network.gateway),
         guest_networks=tuple(str(address.network) for address in addresses if address.version == IPV4),
         translated={str(outside): str(inside) for outside, inside in uplink.addresses.items()},
@@ -370,8 +368,8 @@ WantedBy=multi-user.target nftables.service
 
 
 def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: float) -> None:
-    is_loaded = has_tables(node, TABLE, desired.rules)
-    drop_in = reload_drop_in(RULES)
+    is_loaded = has_nft_tables(node, TABLE, desired.rules)
+    drop_in = nft_reload_drop_in(RULES)
     unit = unit_file(desired.interfaces, forward=desired.forward, exceptions=desired.exceptions, addresses=desired.addresses)
     files = ((RULES, desired.rules), (UNIT_FILE, unit), drop_in)
     steps: list[Command | WriteFile] = [WriteFile(path, text) for path, text in files if node.read_file(path) != text]
@@ -408,7 +406,7 @@ def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: f
 
 
 def _remaining_problems(node: Node, desired: ForwardingRules) -> list[str]:
-    problems = [] if has_tables(node, TABLE, desired.rules) else [f"The loaded rules are not those of {RULES}."]
+    problems = [] if has_nft_tables(node, TABLE, desired.rules) else [f"The loaded rules are not those of {RULES}."]
     return problems + _forwarding_problems(desired, read_network(node))
 
 

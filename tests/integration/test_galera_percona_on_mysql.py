@@ -24,7 +24,7 @@ from nornir_stack.connections.plugins import register_connections
 from nornir_stack.lab.images import cached_build
 from nornir_stack.tasks.galera.check_schema import _EVENTS, _TABLES, _VARIABLES, _setting_problems
 from nornir_stack.tasks.galera.client_view import heartbeat
-from nornir_stack.tasks.galera.health_endpoint import _render_file
+from nornir_stack.tasks.galera.health_endpoint import _TEMPLATES
 from nornir_stack.tasks.galera.member import inspection, observe, probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
 from nornir_stack.tasks.galera.member.position import _WSREP_RECOVER, rollback_prepared_xa
@@ -36,6 +36,7 @@ from nornir_stack.tasks.galera.setup.install import read_config_options
 from nornir_stack.tasks.galera.setup.lost_clients import read_server_use
 from nornir_stack.tasks.galera.setup.package_upgrade import _TEST_CONFIG
 from nornir_stack.tasks.monitoring.exporters import exporter_account
+from nornir_stack.tasks.system.files.templates import render_own_file
 from tests.integration.conda_forge import install_from_conda_forge
 from tests.unit.fleets import fleet
 from tests.unit.galera.test_remove_accounts import run
@@ -263,7 +264,7 @@ def test_the_statements_that_read_a_member(server: Server) -> None:
 
 def test_the_heartbeat_commits_as_a_client(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its user logs in by TCP, with the password from the database."""
-    monkeypatch.setattr(heartbeat, "DATABASE_PORT", PORT)
+    monkeypatch.setattr(heartbeat, "MYSQL_PORT", PORT)
     assert run(server.inventory(), bind(heartbeat.create_heartbeat)) == ("", True)
     assert run(server.inventory(), bind(heartbeat.create_heartbeat)) == ("", False)
     password = server.read(lambda node: heartbeat.read_heartbeat_password(node.task).value)
@@ -289,7 +290,9 @@ def test_the_statements_that_look_for_a_stall(server: Server, monkeypatch: pytes
 def test_the_health_endpoint_asks_the_server(server: Server) -> None:
     """Without Galera, the right answer is that the server runs without it."""
     values = {"client": PERCONA.client, "sockets": server.socket, "blocks_clients": blocks_clients(), "datadir": "/"}
-    script = _render_file("galera-health", {**values, "clients": "", "drain_flag": "/nowhere", "full_disk": 0})
+    script = render_own_file(
+        _TEMPLATES / "galera-health.j2", {**values, "clients": "", "drain_flag": "/nowhere", "full_disk": 0}
+    )
     answer = server.shell(script.replace("wsrep_sync_wait", "sql_notes"), stdin="GET / HTTP/1.0\r\n\r\n")
     assert answer.stdout.startswith("HTTP/1.0 503 the database server runs without Galera")
 

@@ -31,13 +31,7 @@ from nornir_stack.tasks.galera.listener_probe import ListenerProbe, probe_listen
 from nornir_stack.tasks.galera.steps.checks import health_stage
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_config
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import (
-    HaproxyState,
-    backend_status,
-    haproxy_problems,
-    read_socket,
-    set_server,
-)
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState, backend_status, read_socket, set_server
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.web.page import page
 from nornir_stack.text import parse_pairs
@@ -206,7 +200,7 @@ def described(task: Task) -> Result[str]:
 
 
 def wait_all_up(nr: Nornir) -> None:
-    machine.wait_for(lambda: not haproxy_problems(value(nr, "lb1", backend_status)), 60, "all members up")
+    machine.wait_for(lambda: not value(nr, "lb1", backend_status).list_problems(), 60, "all members up")
     on(nr, "lb1", FORGET_WRITER)
 
 

@@ -97,6 +97,9 @@ dangerous:
   tasks/galera/setup/grants.py:
     danger: Revokes grants that have a wildcard.
     tests: [tests/unit/galera/test_account_guards.py]
+  tasks/galera/setup/owned_databases.py:
+    danger: Overwrites the passwords of the services' users.
+    tests: [tests/unit/openstack/service_setup/test_deploy_steps.py]
   tasks/galera/setup/account_record.py:
     danger: Decides which users are dropped, and which grants are revoked.
     tests: [tests/unit/galera/test_account_guards.py]

@@ -251,7 +251,7 @@ dangerous:
     tests:
       - tests/unit/openstack/packstack/test_deploy.py
   tasks/openstack/mariadb/databases.py:
-    danger: Restarts MariaDB, overwrites passwords, and migrates databases.
+    danger: Migrates databases.
     tests:
       - tests/unit/openstack/service_setup/test_deploy_steps.py
       - tests/unit/openstack/test_systems.py

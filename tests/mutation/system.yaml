@@ -35,6 +35,12 @@ dangerous:
       - tests/unit/system/test_data_disk_guards.py
       - tests/unit/system/test_data_disk.py
       - tests/unit/storage/test_lvm_guards.py
+  tasks/system/disks/state.py:
+    danger: Decides whether a disk is in use, or has the operating system.
+    tests:
+      - tests/unit/system/test_data_disk_guards.py
+      - tests/unit/system/test_data_disk.py
+      - tests/unit/storage/test_lvm_guards.py
   tasks/system/disks/fstab.py:
     danger: Replaces lines of /etc/fstab.
     tests: [tests/unit/system/test_fstab.py]
@@ -81,10 +87,10 @@ dangerous:
   tasks/system/sysctl.py:
     danger: Changes kernel settings, including those of the network.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_sysctl.py]
-  tasks/system/files/between_hosts.py:
+  tasks/storage/backups/between_hosts.py:
     danger: Unpacks a stream over a directory, and reports whether it is complete.
     tests: [tests/unit/system/test_transfer.py]
-  tasks/system/systemd/transient_unit.py:
+  tasks/storage/backups/transient_unit.py:
     danger: Kills the earlier run of a unit, and deletes its directory.
     tests: [tests/unit/system/test_transfer.py]
   tasks/system/keys/certificate_authority.py:

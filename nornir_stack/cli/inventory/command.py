@@ -22,7 +22,7 @@ from nornir_stack.inventory.address_plan import AddressOwner, NetworkPlan, Uplin
 from nornir_stack.inventory.diagram import mermaid
 from nornir_stack.inventory.show import address_owners, own_data
 from nornir_stack.selection.selectors import Selector
-from nornir_stack.text import did_you_mean
+from nornir_stack.text import did_you_mean, format_count
 lazy from nornir_stack.execution.host_runner import survey
 lazy from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
 
@@ -102,7 +102,7 @@ def _observe(
 
 def _summary(loaded: LoadedInventory, rows: list[HostRow]) -> str:
     roles = {role for row in rows for role in row.roles}
-    return f"{loaded.path}: {_count(len(rows), 'host')} in {_count(len(roles), 'role')}, no errors"
+    return f"{loaded.path}: {format_count(len(rows), 'host')} in {format_count(len(roles), 'role')}, no errors"
 
 
 def _table(rows: list[HostRow]) -> str:
@@ -134,7 +134,3 @@ def _host(name: str, rows: list[HostRow], loaded: LoadedInventory) -> str:
     yaml.width = 4096
     yaml.dump({name: {**about, **row.settings}}, stream)
     return stream.getvalue()
-
-
-def _count(number: int, what: str) -> str:
-    return f"{number} {what}{'' if number == 1 else 's'}"

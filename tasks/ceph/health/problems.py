@@ -4,12 +4,11 @@ from collections.abc import Sequence
 from functools import partial
 
 from nornir_stack import Check, Survey, format_size
-from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
+from nornir_stack.tasks.ceph.health.state import IS_FULL, CephState, cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH, FULL
 
 MORE_SPACE = "Delete volumes, snapshots or images, or add space in the inventory (ceph: disks, file_size) and run ceph.deploy."
 NO_ANSWER = "The monitors of Ceph do not answer. To start them, run ceph.deploy."
-_IS_FULL = frozenset({"OSD_FULL", "POOL_FULL"})
 _ALMOST_FULL = frozenset({"OSD_BACKFILLFULL", "POOL_BACKFILLFULL"})
 _FILLING = frozenset({"OSD_NEARFULL", "POOL_NEARFULL"})
 # These are only warnings for Ceph, but one more failure may stop it, or its space is unknown.
@@ -22,32 +21,27 @@ def answering_state(states: Survey[CephState]) -> CephState | None:
     return next((state for state in states.values() if state.health), None)
 
 
-def is_full(state: CephState) -> bool:
-    """Return whether Ceph has stopped all writes."""
-    return bool(_IS_FULL.intersection(state.checks))
-
-
 def cluster_problems(state: CephState) -> list[str]:
     """List what stops clients, or soon will."""
     if not state.health:
         return [NO_ANSWER]
     problems = []
-    if is_full(state):
+    if state.is_full:
         problems.append(f"Ceph is full ({_percent(state.fullest)}), and has stopped all writes. Run ceph.unfreeze.")
     elif _ALMOST_FULL.intersection(state.checks):
         problems.append(_describe_filling(state))
-    severe = {*_SEVERE, *state.errors} - _IS_FULL
+    severe = {*_SEVERE, *state.errors} - IS_FULL
     return problems + [f"Ceph reports {name}: {message}." for name, message in state.checks.items() if name in severe]
 
 
 def cluster_warnings(state: CephState) -> list[str]:
     """List what an operator should fix before it becomes a problem."""
     warnings = []
-    if _FILLING.intersection(state.checks) and not (_IS_FULL | _ALMOST_FULL).intersection(state.checks):
+    if _FILLING.intersection(state.checks) and not (IS_FULL | _ALMOST_FULL).intersection(state.checks):
         warnings.append(_describe_filling(state))
     if state.full_ratio > FULL:
         warnings.append(f"Ceph may use its reserve, up to {_percent(state.full_ratio)}. After you made room, run ceph.deploy.")
-    explained = {*_IS_FULL, *_ALMOST_FULL, *_FILLING, *_SEVERE, *state.errors}
+    explained = {*IS_FULL, *_ALMOST_FULL, *_FILLING, *_SEVERE, *state.errors}
     return warnings + [f"Ceph reports {name}: {message}." for name, message in state.checks.items() if name not in explained]
 
 
@@ -85,7 +79,7 @@ def describe_effect(states: Survey[CephState]) -> tuple[str, bool]:
         return "Storage may be down: no host of Ceph could be read.", True
     if state is None:
         return "Storage down: Ceph does not answer, so instances wait for their disks.", True
-    if is_full(state):
+    if state.is_full:
         return "Storage down: Ceph is full, so instances that write are frozen.", True
     if "PG_AVAILABILITY" in state.checks or (down and len(down) >= state.copies):
         return "Storage down: data are not available, so instances wait for their disks.", True

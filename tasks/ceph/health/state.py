@@ -11,6 +11,7 @@ from nornir_stack import Node, Result, read_script, sh
 
 READ_STATE = read_script("read_state.sh")
 OWNER = "nornir-stack"  # in the metadata of the pools that this library has created
+IS_FULL = frozenset({"OSD_FULL", "POOL_FULL"})
 _READ_SECONDS = 120.0
 
 
@@ -58,6 +59,16 @@ class CephState:
     def copies(self) -> int:
         """The copies of the least protected pool, or 0 without a pool."""
         return min((pool.copies for pool in self.pools.values()), default=0)
+
+    @property
+    def is_full(self) -> bool:
+        """Whether Ceph has stopped all writes."""
+        return bool(IS_FULL.intersection(self.checks))
+
+    @property
+    def serves_clients(self) -> bool:
+        """Whether the cluster takes writes, and all OSDs of this host work."""
+        return bool(self.health) and not self.is_full and set(self.own_osds.values()) <= {"active"}
 
 
 def cluster_state(task: Task) -> Result[CephState]:

@@ -9,7 +9,7 @@ from nornir_stack import Node, RefusedError, Result, Size, read_script, settings
 from nornir_stack.tasks.ceph.osds.plan import FILE, HostStorage, Osd
 from nornir_stack.tasks.ceph.settings import Ceph
 from nornir_stack.tasks.ceph.users.clients import require_own_config
-from nornir_stack.tasks.system.door import WIPE, observe, read_disk, read_facts, service
+from nornir_stack.tasks.system.door import WIPE_DISK_SCRIPT, observe, read_disk, read_facts, service
 
 _READ = read_script("read_osds.sh")
 _CREATE = read_script("create_osd.sh")
@@ -68,7 +68,7 @@ def osds(task: Task, *, planned: Mapping[str, HostStorage], to_wipe: Mapping[str
         if not node.dry_run and read_disk(node, path)[0] != checked:
             raise RefusedError(f"{checked} has changed since the beginning of this run. Run ceph.deploy again.")
         if path in to_wipe[node.name]:
-            node.change(sh(WIPE, checked.path), description=f"wipe {path}, as confirmed")
+            node.change(sh(WIPE_DISK_SCRIPT, checked.path), description=f"wipe {path}, as confirmed")
         node.change(sh(_CREATE, path, "0"), description=f"create an OSD on {path}")
 
     size = Size(host.file_size)

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from nornir_stack import RefusedError, Size, format_size
 from nornir_stack.tasks.ceph.settings import SMALLEST_OSD
-from nornir_stack.tasks.system.door import Disk, check_unused, check_usable, wipe_steps
+from nornir_stack.tasks.system.door import Disk, wipe_steps
 
 FILE = "file"  # the place of an OSD that is not on a disk
 # A monitor stops when 5 % of its file system are free (mon_data_avail_crit).
@@ -85,8 +85,8 @@ def check_storage(host: HostStorage, fsid: str) -> None:
         raise RefusedError(f"{host.name} has data of the Ceph cluster {min(others)} in /var/lib/ceph. Use another host.")
     paths = [disk.path for disk in host.disks.values()]
     for disk in host.new_disks.values():
-        check_usable(disk)
-        check_unused(disk)
+        disk.check_usable()
+        disk.check_unused()
         if paths.count(disk.path) > 1:
             raise RefusedError(f"{disk} is declared twice, by two names. Remove one from 'ceph: disks'.")
         if disk.size < SMALLEST_OSD:

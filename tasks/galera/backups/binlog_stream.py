@@ -20,8 +20,9 @@ from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.backups.streams import STREAM_FORMAT, Stream
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_last_member
-from nornir_stack.tasks.system.door import firewall, new_tls_identity, packages
-from nornir_stack.text import url_host
+from nornir_stack.tasks.storage.door import new_tls_identity
+from nornir_stack.tasks.system.door import firewall, packages
+from nornir_stack.text import format_endpoint
 
 BINLOG_PORT = 4570
 UNIT, RECEIVER = "galera-binlogs", "galera-binlogs-receiver"
@@ -198,7 +199,7 @@ def stream_to_host(
         identity: TLS key and certificate of both hosts.
     """
     node = Node(task)
-    url = f"https://{_endpoint(transfer_address(task.nornir.inventory, storage_host))}"
+    url = f"https://{format_endpoint(transfer_address(task.nornir.inventory, storage_host), BINLOG_PORT)}"
     # rclone finds the key in the same file: text before a PEM block is permitted (RFC 7468, section 2).
     secrets = Secret(literal=f"{get_password(task.nornir.inventory)}\n{identity.reveal()}")
     what = ("", label, logs[node.name])
@@ -217,7 +218,7 @@ def receive_binlogs(task: Task, *, folder: str, label: str, identity: Secret) ->
         sources=[transfer_address(inventory, name) for name in DB.resolve(inventory)],
     )
     target = f"{cluster_folder(node, folder)}/{label}/{STREAM}"
-    values = (target, _endpoint(transfer_address(inventory, node.name)), _secrets(RECEIVER))
+    values = (target, format_endpoint(transfer_address(inventory, node.name), BINLOG_PORT), _secrets(RECEIVER))
     packages(task, present=("rclone",))
     _start_service(
         node, RECEIVER, _RECEIVE, values, description="Receives the binary logs of a Galera member", secrets=identity
@@ -305,7 +306,3 @@ def _secrets(unit: str) -> str:
 
 def _unit_file(unit: str) -> str:
     return f"/etc/systemd/system/{unit}.service"
-
-
-def _endpoint(address: str) -> str:
-    return f"{url_host(address)}:{BINLOG_PORT}"

@@ -23,8 +23,8 @@ from nornir_stack.tasks.galera.backups.catalog import (
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.storage.door import BackupBucket
-from nornir_stack.tasks.system.door import DAY_SECONDS, hosts_file, packages
+from nornir_stack.tasks.storage.door import DAY_SECONDS, BackupBucket
+from nornir_stack.tasks.system.door import hosts_file, packages
 from nornir_stack.text import parse_lists
 
 _LIST_SECONDS = 120.0

@@ -270,12 +270,7 @@ def unread_store_problems(stores: Survey[BackupStore]) -> list[str]:
     return problems
 
 
-def newest_backup(survey: Survey[BackupStore], label: str = "") -> tuple[str, Backup] | None:
-    """Return the newest restorable backup and its place, or the one with this label."""
-    usable = [
-        (host, one)
-        for host, store in survey.items()
-        for one in store.backups
-        if label in {"", one.label} and restore_chain(one, store.backups)
-    ]
+def newest_backup(survey: Survey[BackupStore]) -> tuple[str, Backup] | None:
+    """Return the newest restorable backup and its place."""
+    usable = [(host, one) for host, store in survey.items() for one in store.backups if restore_chain(one, store.backups)]
     return max(usable, key=lambda row: row[1].label, default=None)

@@ -13,10 +13,9 @@ from nornir_stack.tasks.galera.backups.encryption import DECRYPT, with_password
 from nornir_stack.tasks.galera.backups.recovery import Recovery
 from nornir_stack.tasks.galera.backups.run import install_tools, transfer_address
 from nornir_stack.tasks.galera.member.observe import find_datadir, read_member
-from nornir_stack.tasks.system.door import (
+from nornir_stack.tasks.storage.door import (
     DAY_SECONDS,
     RECEIVE_UNIT,
-    TLS_FILE,
     new_tls_identity,
     run_transient_unit,
     show_unit_transfer,
@@ -180,7 +179,7 @@ def send_files(
             node.change("mkdir", "-p", "--", _received_folder(node, into), idempotent=True)
         output: tuple[str, ...] = ("tar", "-C", _received_folder(node, into), "-xf", "-")
     else:
-        output = socat_send(transfer_address(task.nornir.inventory, receiver), TLS_FILE)
+        output = socat_send(transfer_address(task.nornir.inventory, receiver))
     with show_unit_transfer(node, UNIT, output[0], size):
         values = (home, names, first_binlog, *output)
         run_transient_unit(node, UNIT, SEND_FILES, *values, tls_identity=identity, description=f"send {what} to {receiver}")

@@ -9,7 +9,7 @@ from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.repository import repository_label
-from nornir_stack.tasks.system.door import read_unit, repository, upgrade_packages
+from nornir_stack.tasks.system.door import repository, service_status, upgrade_packages
 
 _RELEASE = re.compile(r"\d+\.\d+")
 _READ_RELEASE = sh("mariadb-backup --version 2>&1 | sed -n 's/.* server //p'", label="read the release of mariadb-backup")
@@ -64,7 +64,7 @@ def install_release(node: Node, tool: Sequence[str], release: str) -> None:
             preferred=True,
         )
     remedy = f"Install mariadb-backup {release} on {node.name}, or use another storage host"
-    server = read_unit(node, "mariadb.service")
+    server = service_status(node.task, unit="mariadb.service").value
     in_use = _SERVERS if server.running or server.enabled else ()
     upgrade_packages(node, tool, protected=dict.fromkeys(in_use, f"{remedy}."))
     if not node.dry_run and release_of(node.read(_READ_RELEASE).text) != release:

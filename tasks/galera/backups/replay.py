@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.backups.log_index import Entry, Track, format_sta
 from nornir_stack.tasks.galera.backups.recovery import Recovery
 from nornir_stack.tasks.galera.backups.replay_plan import Replay, plan_replay
 from nornir_stack.tasks.galera.backups.verify import SAME_RELEASE
-from nornir_stack.tasks.system.door import DAY_SECONDS, run_transient_unit, show_unit_transfer
+from nornir_stack.tasks.storage.door import DAY_SECONDS, run_transient_unit, show_unit_transfer
 from nornir_stack.text import format_utc
 
 PREPARE = SAME_RELEASE + read_script("unpack_and_free.sh", "prepare_data.sh")

@@ -15,17 +15,8 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, read_m
 from nornir_stack.tasks.galera.member.vendors import product_on
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.repository import install_without_server_upgrade
-from nornir_stack.tasks.system.door import (
-    PORT,
-    TLS_FILE,
-    facts,
-    firewall,
-    packages,
-    run_transient_unit,
-    show_unit_transfer,
-    socat_send,
-    start_receiver,
-)
+from nornir_stack.tasks.storage.door import TRANSFER_PORT, run_transient_unit, show_unit_transfer, socat_send, start_receiver
+from nornir_stack.tasks.system.door import facts, firewall, packages
 
 UNIT = "nornir-stack-backup"
 _STREAM = "mbstream"
@@ -68,7 +59,7 @@ def install_tools(task: Task, *, receiver: str = "", remedy: str = "", release: 
         raise RefusedError(". ".join(filter(None, (str(error), remedy)))) from None
     if node.name == receiver:
         sources = [transfer_address(inventory, name) for name in DB.resolve(inventory)]
-        firewall(task, purpose="backup", ports=[f"{PORT}/tcp"], sources=sources)
+        firewall(task, purpose="backup", ports=[f"{TRANSFER_PORT}/tcp"], sources=sources)
     return node.result()
 
 
@@ -106,7 +97,7 @@ def take_backup(task: Task, *, plan: BackupPlan, folder: str, server_start: str,
         node.change(sh('umask 077; mkdir -p -- "$1/data"', unfinished, label=f"create {unfinished}"), idempotent=True)
         output: tuple[str, ...] = (_STREAM, "-x", "-C", f"{unfinished}/{DATA}")
     else:
-        output = socat_send(transfer_address(task.nornir.inventory, plan.storage_host), TLS_FILE)
+        output = socat_send(transfer_address(task.nornir.inventory, plan.storage_host))
     with show_unit_transfer(node, UNIT, output[0], plan.stream_bytes):
         run_transient_unit(
             node,

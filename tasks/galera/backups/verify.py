@@ -20,7 +20,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
 )
 from nornir_stack.tasks.galera.backups.encryption import ENCRYPT, with_password
 from nornir_stack.tasks.galera.backups.plan import BackupPlan
-from nornir_stack.tasks.system.door import DAY_SECONDS, RECEIVE_UNIT, wait_received
+from nornir_stack.tasks.storage.door import DAY_SECONDS, RECEIVE_UNIT, wait_received
 
 SAME_RELEASE = read_script("same_release.sh")
 UNPACK_DATA = read_script("unpack_data.sh")

@@ -14,8 +14,9 @@ from nornir_stack.tasks.galera.listener_probe import CLIENT_SECONDS, connect_as
 from nornir_stack.tasks.galera.settings import Galera, User
 from nornir_stack.tasks.galera.setup.accounts import read_first_value, sync_user
 from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, require_known_format
-from nornir_stack.tasks.loadbalancer.door import DATABASE_PORT, load_balancers
+from nornir_stack.tasks.loadbalancer.door import load_balancers
 from nornir_stack.text import url_host
+from nornir_stack.values import MYSQL_PORT
 
 USER = "nornir_stack_heartbeat"
 _TABLE, _LOGIN = f"{SCHEMA}.heartbeat", f"{SCHEMA}.heartbeat_login"
@@ -79,7 +80,7 @@ def write_targets(inventory: Inventory, host: Host) -> list[tuple[str, int]]:
             if listener.backend_role == "db":
                 listeners[str(balancer.virtual_address), listener.port] = listener.mode
     if not listeners:
-        return [(str(settings_of(host, Galera).address), DATABASE_PORT)]
+        return [(str(settings_of(host, Galera).address), MYSQL_PORT)]
     return [target for target, mode in listeners.items() if mode == "single-writer"] or list(listeners)
 
 

@@ -27,7 +27,7 @@ from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member, Position
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget
 from nornir_stack.tasks.galera.planning.stalls import must_be_killed
-from nornir_stack.tasks.loadbalancer.door import check_ports
+from nornir_stack.tasks.loadbalancer.door import health_check_ports
 
 _KILL_STALE_SST = read_script("kill_stale_sst.sh")
 # An SST keeps the certificates, which belong to the member.
@@ -278,7 +278,7 @@ def restart_without_bootstrap(task: Task, *, bootstrapped: bool = False) -> Resu
         return node.result(now)
     require_no_leftovers(node, now)
     _, product = get_member_settings(node)
-    drained = bool(check_ports(task.host, task.nornir.inventory))
+    drained = bool(health_check_ports(task.host, task.nornir.inventory))
     if product.bootstrap_unit:
         stopping = command("systemctl", "stop", product.bootstrap_unit)
         run_while_progressing(node, stopping, diff=f"-{node.name} in service", drained=drained)

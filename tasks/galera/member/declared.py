@@ -1,6 +1,6 @@
 """The members of a cluster, as the inventory declares them."""
 
-from nornir.core.inventory import Host, Inventory
+from nornir.core.inventory import Inventory
 
 from nornir_stack import role, settings_of
 from nornir_stack.tasks.galera.member.vendors import VENDORS, Vendor
@@ -12,7 +12,7 @@ DB = role("db")
 def get_vendor(inventory: Inventory) -> Vendor:
     """Return the product of the declared members. Without members it is MariaDB."""
     names = DB.resolve(inventory)
-    return _galera(inventory.hosts[names[0]]).vendor if names else VENDORS["mariadb"]
+    return settings_of(inventory.hosts[names[0]], Galera).vendor if names else VENDORS["mariadb"]
 
 
 def experimental_blockers(inventory: Inventory, what: str, remedy: str) -> list[str]:
@@ -34,12 +34,8 @@ def member_addresses(inventory: Inventory, cluster_name: str) -> dict[str, str]:
     Raises:
         UsageError: The inventory is filtered.
     """
-    mine = {name: _galera(inventory.hosts[name]) for name in DB.resolve(inventory)}
+    mine = {name: settings_of(inventory.hosts[name], Galera) for name in DB.resolve(inventory)}
     return {name: str(galera.address) for name, galera in mine.items() if galera.cluster_name == cluster_name}
-
-
-def _galera(host: Host) -> Galera:
-    return settings_of(host, Galera)
 
 
 def has_one_vote(inventory: Inventory) -> bool:

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
+from typing import Any
 
 from nornir_stack import RefusedError, Survey, join_words
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
@@ -10,7 +11,7 @@ from nornir_stack.tasks.galera.planning.health import agreement_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import stop_risks
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
-from nornir_stack.tasks.loadbalancer.door import HaproxyState, haproxy_problems
+from nornir_stack.tasks.loadbalancer.door import HaproxyState
 
 _SHOWN_PACKAGES = 4
 
@@ -131,13 +132,19 @@ def stop_blockers(seen: Survey[RollingTarget], name: str, *, waiting: Collection
         problems.append("No other member would remain in service." if name else "No member is Synced.")
     for host, target in seen.items():
         if target.haproxy:
-            problems += [f"{host}: {sentence}." for sentence in haproxy_problems(without_servers(target.haproxy, *ignored))]
+            problems += [f"{host}: {sentence}." for sentence in without_servers(target.haproxy, *ignored).list_problems()]
     return problems
 
 
 def start_command(seen: Survey[RollingTarget], name: str = "") -> str:
     """Return the chain that starts members which are down, or an empty text if all except `name` run."""
     return "galera.recover" if any(not one.running for host, one in member_survey(seen).items() if host != name) else ""
+
+
+def restart_targets(states: Survey[Any]) -> Survey[RollingTarget]:
+    """Return what a rolling restart needs to know, from states that have it as their `target`."""
+    targets = {host: state.target for host, state in states.items()}
+    return Survey(targets, states.missing, states.hosts, connect_reasons=states.connect_reasons)
 
 
 def member_survey(seen: Survey[RollingTarget]) -> Survey[Member]:
@@ -156,5 +163,5 @@ def rotation_problems(seen: Survey[HaproxyState], name: str) -> list[str]:
     problems = seen.missing_problems()
     for host, now in seen.items():
         only = replace(now, declared=tuple(pair for pair in now.declared if pair[1] == name))
-        problems += [f"{host}: {sentence}." for sentence in haproxy_problems(only)]
+        problems += [f"{host}: {sentence}." for sentence in only.list_problems()]
     return problems

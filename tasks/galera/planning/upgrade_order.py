@@ -18,6 +18,7 @@ from nornir_stack.tasks.galera.planning.restart_order import (
     RestartStep,
     left_drained,
     member_survey,
+    restart_targets,
     stop_blockers,
     writer_last,
 )
@@ -38,13 +39,6 @@ class UpgradeState:
 def member_preflights(seen: Survey[UpgradeState]) -> dict[str, UpgradePreflight]:
     """Map each member to its preflight."""
     return {name: one.preflight for name, one in seen.items() if one.preflight}
-
-
-def restart_targets(seen: Survey[UpgradeState]) -> Survey[RollingTarget]:
-    """Return what a rolling restart needs to know."""
-    return Survey(
-        {name: one.target for name, one in seen.items()}, seen.missing, seen.hosts, connect_reasons=seen.connect_reasons
-    )
 
 
 def before_repositories(seen: Survey[UpgradeState]) -> Survey[UpgradeState]:

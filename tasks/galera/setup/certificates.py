@@ -16,7 +16,7 @@ from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.steps.checks import members_except
 from nornir_stack.tasks.system.door import (
-    is_valid,
+    is_valid_certificate,
     new_authority,
     read_recent_file,
     read_rows,
@@ -148,7 +148,7 @@ def write_member_certificate(
         reload: Lets the running program read the new certificate. If it fails, the next run calls it again.
     """
     present = read_secret_file(node, LIBRARY_TLS.cert)
-    is_replaced = present is not None and not is_valid(present, authority, address)
+    is_replaced = present is not None and not is_valid_certificate(present, authority, address)
     needs_reload = is_replaced or has_file(node, NOT_LOADED)
     if is_replaced:
         node.write_file(NOT_LOADED, "The running program may still show its old certificate.\n")
@@ -166,7 +166,7 @@ def authority_for_renewal(node: Node) -> Secret | None:
     authority, present = read_secret_file(node, AUTHORITY), read_secret_file(node, LIBRARY_TLS.cert)
     if not (authority and present):
         return None
-    is_complete = is_valid(present, authority) and not has_file(node, NOT_LOADED)
+    is_complete = is_valid_certificate(present, authority) and not has_file(node, NOT_LOADED)
     return None if is_complete else authority
 
 

@@ -74,12 +74,12 @@ def install_packages(task: Task) -> Result[Mapping[str, str]]:
     return node.result(lambda: versions.value)
 
 
-def open_galera_ports(task: Task) -> Result[None]:
-    """Open the firewall between members: ports 873, 3306, 4444, 4567 (TCP and UDP) and 4568."""
+def open_galera_ports(task: Task, *, also: tuple[str, ...] = ()) -> Result[None]:
+    """Open the firewall between members: ports 873, 3306, 4444, 4567 (TCP and UDP) and 4568. `also` are their old addresses."""
     node = Node(task)
     galera, _ = get_member_settings(node)
-    others = list(member_addresses(task.nornir.inventory, galera.cluster_name).values())
-    opened = firewall(task, purpose="galera", ports=["galera"], sources=others)
+    others = [*member_addresses(task.nornir.inventory, galera.cluster_name).values(), *also]
+    opened = firewall(task, purpose="galera", ports=["galera"], sources=list(dict.fromkeys(others)))
     return node.skipped(opened.skipped) if opened.skipped else node.result()
 
 

@@ -2,14 +2,14 @@
 
 import re
 from collections.abc import Sequence
-from importlib.resources import files
+from pathlib import Path
 
 from nornir_stack import UsageError
 from nornir_stack.tasks.galera.member.vendors import Product
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.setup.provider_options import provider_problems
 from nornir_stack.tasks.galera.setup.refused_options import option_problems
-from nornir_stack.tasks.system.door import render
+from nornir_stack.tasks.system.door import render_own_file
 
 _MIB = 1 << 20
 _MOST_THREADS = 16
@@ -101,8 +101,7 @@ def render_config(
         "serves_openstack": serves_openstack,
         "server_options": [(name, quote_value(value)) for name, value in sorted(galera.server_options.items())],
     }
-    text = files("nornir_stack.tasks.galera").joinpath("templates/my.cnf.j2").read_text()
-    return render("my.cnf.j2", text, values)
+    return render_own_file(Path(__file__).parent.with_name("templates") / "my.cnf.j2", values)
 
 
 def sst_encryption(galera: Galera) -> list[tuple[str, object]]:

@@ -10,11 +10,11 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.service import start_service, stop_service, upgrade_system_tables
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.system.door import (
-    LOCK_SECONDS,
-    MANAGERS,
-    TRANSACTION_SECONDS,
+    PACKAGE_LOCK_SECONDS,
+    PACKAGE_MANAGERS,
+    PACKAGE_TRANSACTION_SECONDS,
+    PackageSimulation,
     PackageTransaction,
-    Simulation,
     get_family,
 )
 
@@ -54,11 +54,11 @@ def read_upgrade(node: Node) -> PackageUpgrade:
     """Find the newest packages in the repositories, and what an upgrade changes."""
     install = list_packages(node)
     kind = get_family(node).manager
-    manager = MANAGERS[kind]
-    forecast = Simulation()
+    manager = PACKAGE_MANAGERS[kind]
+    forecast = PackageSimulation()
     if kind == "dnf":
         newer = node.read(sh(CHECK_UPDATE, *install, label="dnf check-update"), timeout=_LIST_SECONDS)
-        forecast = Simulation(diff_lines=parse_check_update(newer.stdout))
+        forecast = PackageSimulation(diff_lines=parse_check_update(newer.stdout))
     elif simulate := manager.simulation_command(PackageTransaction(install=install)):
         forecast = manager.parse_simulation(node.read(simulate, timeout=_LIST_SECONDS).stdout)
     changes = forecast.diff_lines
@@ -80,10 +80,10 @@ def parse_check_update(text: str) -> tuple[str, ...]:
 def refresh_package_lists(task: Task) -> Result[None]:
     """Update the package lists if they are older than a day, or older than the repositories' configuration."""
     node = Node(task)
-    manager = MANAGERS[get_family(node).manager]
+    manager = PACKAGE_MANAGERS[get_family(node).manager]
     simulate = manager.simulation_command(PackageTransaction(install=list_packages(node)))
     if simulate and manager.parse_simulation(node.read(simulate).stdout).lists_are_stale:
-        node.change(manager.refresh_command(LOCK_SECONDS), description="update the package lists", idempotent=True)
+        node.change(manager.refresh_command(PACKAGE_LOCK_SECONDS), description="update the package lists", idempotent=True)
     return node.result()
 
 
@@ -93,7 +93,9 @@ def download_packages(task: Task) -> Result[None]:
     upgrade = read_upgrade(node)
     if upgrade.changes:
         packages = (*upgrade.work.install, *(f"{name}-" for name in upgrade.work.remove))
-        node.change(sh(_DOWNLOAD, *packages, label="download the new packages"), timeout=TRANSACTION_SECONDS, idempotent=True)
+        node.change(
+            sh(_DOWNLOAD, *packages, label="download the new packages"), timeout=PACKAGE_TRANSACTION_SECONDS, idempotent=True
+        )
     return node.result()
 
 
@@ -116,10 +118,10 @@ def replace_server(node: Node, now: Member, upgrade: PackageUpgrade) -> None:
         stop_service(node, *product.units, diff=f"-{node.name} serves clients")
     else:
         prepare_to_join(node, now)  # only the old release can read its own redo log
-    transaction = MANAGERS[get_family(node).manager].transaction_command(upgrade.work, LOCK_SECONDS)
+    transaction = PACKAGE_MANAGERS[get_family(node).manager].transaction_command(upgrade.work, PACKAGE_LOCK_SECONDS)
     install = sh(_INSTALL_STOPPED, unit, *transaction.argv, label="upgrade the database packages")
     diff = "\n".join(["--- packages", "+++ packages", *upgrade.changes, ""])
-    node.change(install, diff=diff, timeout=TRANSACTION_SECONDS, idempotent=True)
+    node.change(install, diff=diff, timeout=PACKAGE_TRANSACTION_SECONDS, idempotent=True)
     if not node.dry_run:
         test = node.read(sh(_TEST_CONFIG, label="test the configuration with the new server"), exit_codes=None)
         if not test.ok:

@@ -8,8 +8,8 @@ from nornir_stack import Node, Result
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.system.door import (
-    LOCK_SECONDS,
-    MANAGERS,
+    PACKAGE_LOCK_SECONDS,
+    PACKAGE_MANAGERS,
     PackageTransaction,
     get_family,
     packages,
@@ -38,11 +38,13 @@ def configure_repository(task: Task) -> Result[None]:
             components=wanted.components,
             preferred=True,
         )
-    manager = MANAGERS[get_family(node).manager]
+    manager = PACKAGE_MANAGERS[get_family(node).manager]
     forecast = manager.simulation_command(PackageTransaction(install=product.packages[:1]))
     if node.gate.changes or (forecast and manager.parse_simulation(node.read(forecast).stdout).lists_are_stale):
         required = [wanted.uri] if wanted is not None else []  # otherwise apt installs another release
-        node.change(manager.refresh_command(LOCK_SECONDS, *required), description="update the package lists", idempotent=True)
+        node.change(
+            manager.refresh_command(PACKAGE_LOCK_SECONDS, *required), description="update the package lists", idempotent=True
+        )
     return node.result()
 
 

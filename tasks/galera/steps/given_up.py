@@ -9,7 +9,7 @@ from nornir_stack.tasks.galera.member.exclusions import apply_exclusions, read_e
 from nornir_stack.tasks.galera.planning.given_up import known_exclusions
 from nornir_stack.tasks.galera.planning.member import Exclusion, Member
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, AdminState, backend_status, set_server
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, BackendAdminState, backend_status, set_backend_state
 
 
 def share_exclusions(
@@ -47,7 +47,9 @@ def share_exclusions(
     return [share()]
 
 
-def _change_backends(run: Run, names: Sequence[str], old: AdminState, new: AdminState, *, lost: Sequence[str]) -> None:
+def _change_backends(
+    run: Run, names: Sequence[str], old: BackendAdminState, new: BackendAdminState, *, lost: Sequence[str]
+) -> None:
     """Change the state of members in the load balancers that answer.
 
     A given-up member is drained, because it would pass the health checks if it formed a cluster apart from the others.
@@ -59,4 +61,4 @@ def _change_backends(run: Run, names: Sequence[str], old: AdminState, new: Admin
     for name in names:
         selected = [host for host, haproxy in balancers.items() if old in haproxy.states_of(name)]
         if selected:
-            run.stage(f"{new} {name}", [bind(set_server, server=name, state=new)], hosts(*selected))
+            run.stage(f"{new} {name}", [bind(set_backend_state, server=name, state=new)], hosts(*selected))

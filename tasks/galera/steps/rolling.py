@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.planning.restart_order import RestartStep, rotati
 from nornir_stack.tasks.galera.setup.package_upgrade import download_packages, upgrade_tables
 from nornir_stack.tasks.galera.steps.checks import has_joined
 from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
-from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status, set_server
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status, set_backend_state
 
 
 def safe_to_stop(name: str, waiting: Sequence[str] = ()) -> Check[RollingTarget]:
@@ -51,7 +51,7 @@ def set_drained(task: Task, *, member: str, drained: bool) -> Result[None]:
     if node.name == member:
         drain(task, drained=drained)
     if LOADBALANCER.matches(task.host):
-        set_server(task, server=member, state="drain" if drained else "ready")
+        set_backend_state(task, server=member, state="drain" if drained else "ready")
     return node.result()
 
 

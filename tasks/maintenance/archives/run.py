@@ -9,17 +9,15 @@ from nornir_stack import CommandError, Node, RefusedError, Result, Secret, read_
 from nornir_stack.tasks.maintenance.archives.status import CONTENT, tar_paths
 from nornir_stack.tasks.maintenance.roles import upkeep_of
 from nornir_stack.tasks.maintenance.settings import Archive
-from nornir_stack.tasks.system.door import (
-    PORT,
+from nornir_stack.tasks.storage.door import (
     RECEIVE_UNIT,
-    TLS_FILE,
-    firewall,
-    packages,
+    TRANSFER_PORT,
     run_transient_unit,
     socat_send,
     start_receiver,
     wait_received,
 )
+from nornir_stack.tasks.system.door import firewall, packages
 
 STATE = "/var/lib/nornir-stack/archive"
 SEND_UNIT = "nornir-stack-archive"
@@ -53,7 +51,7 @@ def open_port(task: Task, *, senders: Sequence[str]) -> Result[None]:
     """Open the port of a storage host for the `senders`, hosts of the inventory."""
     node = Node(task)
     sources = [transfer_address(task.nornir.inventory, name) for name in senders]
-    firewall(task, purpose="archives", ports=[f"{PORT}/tcp"], sources=sources)
+    firewall(task, purpose="archives", ports=[f"{TRANSFER_PORT}/tcp"], sources=sources)
     return node.result()
 
 
@@ -75,7 +73,7 @@ def prepare_receiver(task: Task, *, folder: str, tls_identity: Secret) -> Result
 def send_archive(task: Task, *, archive: str, storage_host: str, tls_identity: Secret) -> Result[None]:
     """Send the packed archive to its storage host, and delete it here."""
     node = Node(task)
-    way = socat_send(transfer_address(task.nornir.inventory, storage_host), TLS_FILE)
+    way = socat_send(transfer_address(task.nornir.inventory, storage_host))
     run_transient_unit(
         node,
         SEND_UNIT,

@@ -3,8 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 
 from nornir_stack import Cluster, RefusedError, Run, Survey, chain, hosts
-from nornir_stack.tasks.ceph.door import CEPH, cluster_state
-from nornir_stack.tasks.ceph.door import service_problems as ceph_problems
+from nornir_stack.tasks.ceph.door import CEPH, ceph_service_problems, ceph_state
 from nornir_stack.tasks.galera.door import DB, require_database_can_stop, stop_database
 from nornir_stack.tasks.maintenance.outage.in_turn import reboot_in_turn
 from nornir_stack.tasks.maintenance.outage.note import Outage
@@ -114,7 +113,7 @@ def _plan(run: Run, machine: str, before: Survey[PatchState], clusters: Sequence
         *nodes.blockers,
         *command_blockers(outage, before),
     ]
-    if has_ceph and (problems := ceph_problems(run.read(cluster_state, CEPH, name="Ceph", allow_missing=True))):
+    if has_ceph and (problems := ceph_service_problems(run.read(ceph_state, CEPH, name="Ceph", allow_missing=True))):
         blockers += [*problems, "ceph.status shows how to repair Ceph."]
     if blockers:
         raise RefusedError(f"{' '.join(blockers)} Then run maintenance.patch again.")

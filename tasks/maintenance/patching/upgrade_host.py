@@ -7,7 +7,14 @@ from nornir.core.task import Task
 
 from nornir_stack import ConnectError, Node, RefusedError, Result, TimedOutError, read_script, sh
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
-from nornir_stack.tasks.system.door import LOCK_SECONDS, MANAGERS, REBOOT_SECONDS, TRANSACTION_SECONDS, get_family, start_reboot
+from nornir_stack.tasks.system.door import (
+    PACKAGE_LOCK_SECONDS,
+    PACKAGE_MANAGERS,
+    PACKAGE_TRANSACTION_SECONDS,
+    REBOOT_SECONDS,
+    get_family,
+    start_reboot,
+)
 from nornir_stack.text import format_diff, format_duration
 
 _LISTS_ARE_FRESH = read_script("lists_are_fresh.sh")
@@ -17,7 +24,7 @@ def refresh_package_lists(task: Task) -> Result[None]:
     """Refresh the package lists, if they are older than six hours."""
     node = Node(task)
     if "fresh" not in node.read(sh(_LISTS_ARE_FRESH, label="age of the package lists")).lines:
-        refresh = MANAGERS[get_family(node).manager].refresh_command(LOCK_SECONDS)
+        refresh = PACKAGE_MANAGERS[get_family(node).manager].refresh_command(PACKAGE_LOCK_SECONDS)
         node.change(refresh, description="refresh the package lists", idempotent=True)
     return node.result()
 
@@ -28,10 +35,10 @@ def upgrade_packages(task: Task) -> Result[PatchState]:
     packages = patch_state(task).value.updates.packages
     if packages:
         node.change(
-            MANAGERS[get_family(node).manager].upgrade_command(LOCK_SECONDS),
+            PACKAGE_MANAGERS[get_family(node).manager].upgrade_command(PACKAGE_LOCK_SECONDS),
             description=f"upgrade {len(packages)} packages",
             diff=format_diff("packages", added=packages),
-            timeout=TRANSACTION_SECONDS,
+            timeout=PACKAGE_TRANSACTION_SECONDS,
         )
     return node.result(lambda: patch_state(task).value)
 

@@ -14,11 +14,11 @@ from typing import NamedTuple
 from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.networking.backends.base import REJECTING, FileContent, ForeignConfig
 from nornir_stack.tasks.networking.backends.interfaces_devices import DEVICE_OPTION, format_stanzas, kept_options
-from nornir_stack.tasks.networking.link_settings import AnyAddress
 from nornir_stack.tasks.networking.planning.link_order import heir, is_outside
 from nornir_stack.tasks.networking.planning.validation import is_gateway_reachable
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
+from nornir_stack.values import AnyAddress
 
 MAIN_FILE = "/etc/network/interfaces"
 OUR_FILE = "/etc/network/interfaces.d/nornir-stack"

@@ -3,10 +3,11 @@
 from dataclasses import replace
 from ipaddress import IPv4Interface
 
-from nornir_stack.tasks.networking.link_settings import AnyAddress, Link, Route, Rule
+from nornir_stack.tasks.networking.link_settings import Link, Route, Rule
 from nornir_stack.tasks.networking.planning.validation import OVS_KINDS
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
+from nornir_stack.values import AnyAddress
 
 
 def with_implicit_links(settings: NetworkSettings) -> NetworkSettings:

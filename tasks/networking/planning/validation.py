@@ -5,8 +5,9 @@ from itertools import combinations
 
 from nornir_stack.inventory import Network, reserved_addresses
 from nornir_stack.settings import SettingsProblem, join_path
-from nornir_stack.tasks.networking.link_settings import AnyAddress, AnyInterface, AnyNetwork, DeclaredNetwork, Link, Route
+from nornir_stack.tasks.networking.link_settings import AnyInterface, DeclaredNetwork, Link, Route
 from nornir_stack.text import did_you_mean
+from nornir_stack.values import AnyAddress, AnyNetwork
 
 Problems = Iterator[tuple[tuple[str | int, ...], str]]
 

@@ -8,9 +8,10 @@ from typing import Any, ClassVar
 
 from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, parse_bridges
-from nornir_stack.tasks.networking.link_settings import AnyAddress, AnyInterface, AnyNetwork
+from nornir_stack.tasks.networking.link_settings import AnyInterface
 from nornir_stack.tasks.networking.planning.dns import NO_DNS, DnsConfig, parse_dns
 from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.values import IPV4, AnyAddress, AnyNetwork
 
 _OBSERVE = read_script("observe.sh")
 _MIN_PREFIX = 8  # a larger network is a default route, which a VPN splits in two
@@ -35,6 +36,11 @@ class LinkState:
     permanent_mac: str = ""  # of a NIC on a hardware bus; '' for other devices
     addresses: tuple[AnyInterface, ...] = ()
     dynamic: tuple[AnyInterface, ...] = ()  # addresses from DHCP or router advertisements
+
+    @property
+    def dhcp_addresses(self) -> list[AnyInterface]:
+        """The IPv4 addresses that the link has from DHCP."""
+        return [address for address in self.dynamic if address.version == IPV4]
 
 
 def is_virtual_ip(address: AnyInterface) -> bool:

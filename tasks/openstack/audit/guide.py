@@ -11,7 +11,7 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, join_words, read_script, sh
-from nornir_stack.remote_files.ini import get_values
+from nornir_stack.remote_files.ini import get_value
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.security.permissions import DASHBOARD_SETTINGS, read_permissions, wanted_permissions
 from nornir_stack.tasks.openstack.services.service import Service
@@ -95,7 +95,7 @@ def _check_service(node: Node, topology: Topology, service: Service, title: str)
 
 
 def _option(text: str, section: str, name: str, default: str) -> str:
-    return (get_values(text, section, name) or (default,))[-1].lower()
+    return get_value(text, section, name, default).lower()
 
 
 def _uses_tls(option: Option, section: str, name: str, *, insecure: str = "insecure") -> bool:

@@ -15,11 +15,11 @@ from nornir_stack.tasks.networking.door import UplinkSettings
 from nornir_stack.tasks.openstack.audit.listeners import HostListeners
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
-from nornir_stack.tasks.system.door import PRIVATE_RANGES, Finding, Network
+from nornir_stack.tasks.system.door import PRIVATE_RANGES, Finding
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, HypervisorSettings, VmSettings
+from nornir_stack.values import IPV4, AnyNetwork
 
 _INSTANCES, _THIS_MACHINE = "the network of instances", "this machine"
-_IPV4 = 4
 
 
 @dataclass(frozen=True)
@@ -84,7 +84,7 @@ def _among_hosts(inventory: Inventory, targets: Sequence[Target]) -> Iterator[Po
 
 def _among_instances(inventory: Inventory, targets: Sequence[Target]) -> Iterator[Position]:
     """Connect from the public virtual IP to the hypervisor, and from its bridge to the VMs. Both are in the network of instances."""
-    ipv4 = [target for target in targets if target.address.version == _IPV4]
+    ipv4 = [target for target in targets if target.address.version == IPV4]
     vms = {name: settings_of(inventory.hosts[name], VmSettings).hypervisor for name in VMS.resolve(inventory)}
     for name in CLOUD_BALANCERS.resolve(inventory):
         public = settings_of(inventory.hosts[name], LoadBalancer).public
@@ -150,7 +150,7 @@ def _is_hidden(inventory: Inventory, target: Target) -> bool:
     return str(target.address) != host.hostname or any(target.address in ip_network(cidr) for cidr in PRIVATE_RANGES)
 
 
-def _open_to_instances(hypervisor: Host) -> list[Network]:
+def _open_to_instances(hypervisor: Host) -> list[AnyNetwork]:
     """List the networks that the inventory opens, and those of bridged uplinks: there, an instance is a neighbour like any other."""
     plan, uplinks = networks_of(hypervisor.defaults), settings_of(hypervisor, UplinkSettings).networks
     bridged = [plan[name].cidr for name, uplink in uplinks.items() if uplink.mode == "bridged"]

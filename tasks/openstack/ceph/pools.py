@@ -3,7 +3,7 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result
-from nornir_stack.tasks.ceph.door import ceph_user, pool
+from nornir_stack.tasks.ceph.door import ceph_pool, ceph_user
 
 IMAGES, VOLUMES, INSTANCES = "images", "volumes", "vms"
 # The user of each service, with its profile in each of its pools.
@@ -18,7 +18,7 @@ def ceph_pools(task: Task) -> Result[None]:
     """Create the pools of Glance, Cinder and Nova. Run this on Ceph's first host."""
     node = Node(task)
     for name in (IMAGES, INSTANCES, VOLUMES):
-        node.run_task(pool, pool=name)
+        node.run_task(ceph_pool, pool=name)
     return node.result()
 
 

@@ -42,7 +42,7 @@ from nornir_stack.tasks.openstack.firewall.rules import TABLE, render_rules
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWORK, get_topology, is_own_cloud
-from nornir_stack.tasks.system.door import find_text, firewall, has_file, has_tables, observe, packages, reload_drop_in
+from nornir_stack.tasks.system.door import find_text, firewall, has_file, has_nft_tables, nft_reload_drop_in, observe, packages
 
 RULES = "/etc/nornir-stack/ports.nft"
 _UNKNOWN_RULES = "Its rules may admit the new addresses. Run openstack.deploy_firewall when it answers."
@@ -256,11 +256,11 @@ def _outside_devices(inventory: Inventory, host: Host) -> list[str]:
 
 
 def _load(node: Node, rules: str) -> None:
-    drop_in, drop_in_text = reload_drop_in(RULES)
+    drop_in, drop_in_text = nft_reload_drop_in(RULES)
     files = {RULES: rules, _UNIT_FILE: _UNIT_SOURCE.read_text(), drop_in: drop_in_text}
     changed = [WriteFile(path, text) for path, text in files.items() if find_text(node, path) != text]
     is_enabled = has_file(node, _UNIT_LINK)
-    is_loaded = has_tables(node, TABLE, rules)
+    is_loaded = has_nft_tables(node, TABLE, rules)
     if is_loaded and is_enabled and not changed:
         return
     reload = command("systemctl", "daemon-reload")
@@ -270,7 +270,7 @@ def _load(node: Node, rules: str) -> None:
         node,
         steps,
         rollback=Rollback([_UNIT_LINK], [reload]),
-        check=lambda node: [] if has_tables(node, TABLE, rules) else [f"The loaded rules are not those of {RULES}."],
+        check=lambda node: [] if has_nft_tables(node, TABLE, rules) else [f"The loaded rules are not those of {RULES}."],
         timeout=_ROLLBACK_SECONDS,
         why=[] if is_loaded or changed else [f"the table {TABLE} was removed or changed"],
     )

@@ -9,10 +9,9 @@ from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import Selector, settings_of
 from nornir_stack.inventory import addresses_of, networks_of
-from nornir_stack.tasks.ceph.door import PORTS as CEPH_PORTS
-from nornir_stack.tasks.ceph.door import Ceph
+from nornir_stack.tasks.ceph.door import CEPH_PORTS, Ceph
 from nornir_stack.tasks.galera.door import BINLOG_PORT, Galera
-from nornir_stack.tasks.loadbalancer.door import PEER_PORT, LoadBalancer, check_ports
+from nornir_stack.tasks.loadbalancer.door import BALANCER_PEER_PORT, LoadBalancer, health_check_ports
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_BALANCERS, CLOUD_DB, INSTANCES
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.declared.nova_settings import Instance, InstanceSettings, NovaSettings
@@ -21,18 +20,9 @@ from nornir_stack.tasks.openstack.services.service import Clients, Port
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE, SWIFT
 from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT, RABBITMQ_TLS_PORT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
-from nornir_stack.tasks.openstack.topology import (
-    CLOUD_CEPH,
-    COMPUTE,
-    CONTROLLER,
-    DATABASE_PORT,
-    NETWORK,
-    STORAGE,
-    Topology,
-    get_topology,
-)
-from nornir_stack.tasks.system.door import PORT as TRANSFER_PORT
-from nornir_stack.tasks.system.door import Network
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, Topology, get_topology
+from nornir_stack.tasks.storage.door import TRANSFER_PORT
+from nornir_stack.values import MYSQL_PORT, AnyNetwork
 
 Address = IPv4Address | IPv6Address
 DATABASE_HOSTS = CLOUD_DB | CLOUD_BALANCERS
@@ -63,7 +53,7 @@ class HostPorts:
     """
 
     ports: tuple[Port, ...]
-    sources: Mapping[Clients, tuple[Network, ...]]
+    sources: Mapping[Clients, tuple[AnyNetwork, ...]]
     addresses: tuple[Address, ...]
     public_address: Address | None = None
 
@@ -130,16 +120,16 @@ def list_cloud_ports(topology: Topology) -> list[Port]:
 def _foundation_ports(inventory: Inventory, host: Host) -> list[Port]:
     """List the ports of Ceph and Galera. Both have logins, and get new members by their own commands."""
     ports = [Port("Ceph", numbers, "ceph", "private") for numbers in CEPH_PORTS]
-    ports.append(Port("MariaDB", f"{DATABASE_PORT}/tcp", "db", "private"))
+    ports.append(Port("MariaDB", f"{MYSQL_PORT}/tcp", "db", "private"))
     ports += [Port("Galera", numbers, "db", "private", all_addresses=True) for numbers in ("4444/tcp", "4567-4568/tcp")]
-    ports += [Port("Galera's health endpoint", f"{port}/tcp", "db", "private") for port in check_ports(host, inventory)]
+    ports += [Port("Galera's health endpoint", f"{port}/tcp", "db", "private") for port in health_check_ports(host, inventory)]
     # Any host can store the backups.
     ports += [Port("backups", f"{port}/tcp", "any", "private", all_addresses=True) for port in (TRANSFER_PORT, BINLOG_PORT)]
     if CLOUD_BALANCERS.matches(host):
         balancer = settings_of(host, LoadBalancer)
         listeners = balancer.listeners
         if balancer.keepalived:
-            ports.append(Port("the load balancer's health endpoint", f"{PEER_PORT}/tcp", "loadbalancer", "private"))
+            ports.append(Port("the load balancer's health endpoint", f"{BALANCER_PEER_PORT}/tcp", "loadbalancer", "private"))
         ports += [
             Port(f"listener {name}", f"{listener.port}/tcp", "loadbalancer", "private") for name, listener in listeners.items()
         ]
@@ -166,7 +156,7 @@ def own_addresses(host: Host) -> set[Address]:
     return addresses_of(host) | service_addresses(host) | {address for address in static if address}
 
 
-def client_networks(inventory: Inventory, clients: Clients) -> tuple[Network, ...]:
+def client_networks(inventory: Inventory, clients: Clients) -> tuple[AnyNetwork, ...]:
     """Return the addresses of a kind of clients."""
     if clients == "anyone":
         return _EVERYWHERE
@@ -182,14 +172,14 @@ def client_networks(inventory: Inventory, clients: Clients) -> tuple[Network, ..
     return (*networks, *(ip_network(address) for address in addresses if not any(address in cidr for cidr in networks)))
 
 
-def _project_networks(inventory: Inventory) -> list[Network]:
+def _project_networks(inventory: Inventory) -> list[AnyNetwork]:
     clouds = [settings_of(inventory.hosts[name], NeutronSettings) for name in CLOUD.resolve(inventory)]
     return [project.cidr for neutron in clouds for project in neutron.projects.values()]
 
 
-def _tenant_networks(inventory: Inventory) -> list[Network]:
+def _tenant_networks(inventory: Inventory) -> list[AnyNetwork]:
     """List the addresses of instances. A small site may take floating IPs from the network of its hosts."""
-    networks: list[Network] = []
+    networks: list[AnyNetwork] = []
     for name in CLOUD.resolve(inventory):
         neutron = settings_of(inventory.hosts[name], NeutronSettings)
         for provider in neutron.provider_networks.values():
@@ -212,7 +202,7 @@ def has_private_floating_ips(inventory: Inventory) -> bool:
     return any(address in cidr for address in _declared_floating_ips(inventory) for cidr in private)
 
 
-def _without(network: Network, taken: Network) -> list[Network]:
+def _without(network: AnyNetwork, taken: AnyNetwork) -> list[AnyNetwork]:
     if not network.overlaps(taken):
         return [network]
     if taken.prefixlen <= network.prefixlen:

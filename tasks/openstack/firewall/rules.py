@@ -4,7 +4,8 @@ from collections.abc import Iterable, Sequence
 
 from nornir_stack.tasks.openstack.firewall.ports import PUBLIC_PORTS, Address, HostPorts
 from nornir_stack.tasks.openstack.services.service import Port
-from nornir_stack.tasks.system.door import IPV4, IPV6, format_chain, format_names, format_set, format_tables
+from nornir_stack.tasks.system.door import format_nft_chain, format_nft_names, format_nft_set, format_nft_tables
+from nornir_stack.values import IPV4, IPV6
 
 TABLE = "nornir_stack_ports"
 _FAMILIES = {IPV4: "ip", IPV6: "ip6"}
@@ -26,11 +27,11 @@ def render_rules(
     # Only the first packet of a TCP connection is judged. So the rules need no connection tracking, and answers always pass.
     lines = ['iifname "lo" accept', "tcp flags & (syn | ack) != syn accept"]
     if host.public_address:
-        lines.append(f"ip daddr {host.public_address} tcp dport {format_set(PUBLIC_PORTS)} accept")
+        lines.append(f"ip daddr {host.public_address} tcp dport {format_nft_set(PUBLIC_PORTS)} accept")
         lines.append(f"ip daddr {host.public_address} meta l4proto {{ tcp, udp }} {_DENY}")
     arp = []
     if cables:
-        match = f"iifname {format_names(cables)}"
+        match = f"iifname {format_nft_names(cables)}"
         lines.append(f"{match} ip6 daddr fe80::/10 meta l4proto {{ tcp, udp }} drop")
         lines += [f"{match} {family} daddr {addresses} drop" for family, addresses in _by_family(private_addresses).items()]
         others = "".join(f"ip daddr != {network} " for network in provider_networks)
@@ -41,8 +42,8 @@ def render_rules(
         lines += _accept(host, port)
     for port in host.ports:
         lines += _deny(host, port)
-    bodies = {"inet": format_chain("input", list(dict.fromkeys(lines))), "arp": format_chain("input", arp)}
-    return format_tables(TABLE, bodies, comment="written by nornir_stack from the roles in the inventory")
+    bodies = {"inet": format_nft_chain("input", list(dict.fromkeys(lines))), "arp": format_nft_chain("input", arp)}
+    return format_nft_tables(TABLE, bodies, comment="written by nornir_stack from the roles in the inventory")
 
 
 def _accept(host: HostPorts, port: Port) -> list[str]:
@@ -54,7 +55,7 @@ def _accept(host: HostPorts, port: Port) -> list[str]:
         is_narrow = port.protocol == "udp" or not port.all_addresses
         if sources and (family in own or not is_narrow):
             target = f"{family} daddr {own[family]} " if is_narrow else ""
-            lines.append(f'{target}{_match(port)} {family} saddr {format_set(sources)} accept comment "{port.name}"')
+            lines.append(f'{target}{_match(port)} {family} saddr {format_nft_set(sources)} accept comment "{port.name}"')
     return lines
 
 
@@ -74,4 +75,4 @@ def _by_family(addresses: Iterable[Address]) -> dict[str, str]:
     found: dict[str, list[Address]] = {}
     for address in addresses:
         found.setdefault(_FAMILIES[address.version], []).append(address)
-    return {family: format_set(same) for family, same in found.items()}
+    return {family: format_nft_set(same) for family, same in found.items()}

@@ -13,9 +13,6 @@ from nornir_stack.values import parse_duration
 
 _URL = "/v1/archive_policy"
 _HTTP_ERRORS = 400
-# The maximum for one point of one aggregation method (Gnocchi's manual, "How to plan for Gnocchi's storage"). Compressed points
-# need less.
-BYTES_PER_POINT = 8.04
 
 
 @dataclass(frozen=True)
@@ -36,12 +33,6 @@ class ArchivePolicy:
     label: str
     steps: tuple[PolicyStep, ...]
     methods: tuple[str, ...] = ()
-
-    @property
-    def bytes_per_metric(self) -> int:
-        """The maximum size of one metric."""
-        points = sum(step.timespan // step.granularity for step in self.steps)
-        return int(points * len(self.methods or ("mean",)) * BYTES_PER_POINT)
 
 
 def list_archive_policies(task: Task) -> Result[tuple[ArchivePolicy, ...]]:

@@ -6,10 +6,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result
-from nornir_stack.tasks.networking.door import outside_address
+from nornir_stack import Node, Result, settings_of
+from nornir_stack.tasks.networking.door import UplinkSettings
 from nornir_stack.tasks.openstack.api.lookups import read_cloud
 from nornir_stack.tasks.openstack.deploy import AccessInfo, access_info
 from nornir_stack.tasks.openstack.nova.instances.declared import declared_instances
@@ -17,6 +18,7 @@ from nornir_stack.tasks.openstack.nova.instances.instance_api import read_instan
 from nornir_stack.tasks.openstack.proxies.access_files import access_folder
 from nornir_stack.tasks.openstack.swift.s3 import find_s3_url
 from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.tasks.vm.door import HYPERVISORS
 from nornir_stack.text import shorten_list
 
 
@@ -79,3 +81,13 @@ def describe_access(access: CloudAccess) -> str:
     }
     lines = [f"{f'{title}:':22}{text}" for title, text in rows.items() if text]
     return "\n".join([f"The cloud is ready. Its dashboard is at {access.dashboard}", *lines])
+
+
+def outside_address(inventory: Inventory, address: str) -> str:
+    """Return the address at which users reach an address of a public network. It differs behind an uplink with NAT."""
+    for name in HYPERVISORS.resolve(inventory):
+        for uplink in settings_of(inventory.hosts[name], UplinkSettings).networks.values():
+            for outside, inside in uplink.addresses.items():
+                if str(inside) == address:
+                    return str(outside)
+    return address

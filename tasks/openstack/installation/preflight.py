@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, SUITE
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, Topology, get_topology
-from nornir_stack.tasks.system.door import RECORD, require_strong
+from nornir_stack.tasks.system.door import SECRET_RECORD, require_strong_secret
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, HypervisorSettings, VmSettings, machine_of, tied_network_blockers
 
 
@@ -25,7 +25,7 @@ def check_cloud(run: Run) -> None:
     inventory = run.inventory
     cloud_settings(inventory, NeutronSettings)  # wrong settings raise here, before the first change
     topology = get_topology(inventory)
-    require_strong(topology.secret)
+    require_strong_secret(topology.secret)
     require_vrrp_secrets(inventory)
     get_layout(inventory)
     run.refuse(skipped_cloud_blockers(inventory))
@@ -104,7 +104,7 @@ def refuse_lost_controllers(run: Run) -> None:
     topology = get_topology(run.inventory)
     if not topology.ceph:
         return
-    controllers = run.read(bind(has_file, path=RECORD), CONTROLLER, name="earlier cloud", allow_missing=True)
+    controllers = run.read(bind(has_file, path=SECRET_RECORD), CONTROLLER, name="earlier cloud", allow_missing=True)
     if controllers.missing or any(controllers.values()):
         return
     nodes = run.read(bind(has_file, path=COMPUTE_ID), COMPUTE, name="earlier compute nodes", allow_missing=True)

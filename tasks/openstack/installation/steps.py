@@ -23,7 +23,7 @@ from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE
 from nornir_stack.tasks.system.door import hosts_file
-from nornir_stack.tasks.vm.door import PORT_SECONDS
+from nornir_stack.tasks.vm.door import BRIDGE_PORT_SECONDS
 
 
 def prepare_cloud(run: Run) -> None:
@@ -57,7 +57,7 @@ def deploy_declared_services(run: Run) -> None:
         run.include(deploy_projects())
     neighbours = select_neighbours(run.inventory)
     if neighbours.resolve(run.inventory):
-        answers = Check(reaches_public_address, public_address_problems, neighbours, timeout=PORT_SECONDS)
+        answers = Check(reaches_public_address, public_address_problems, neighbours, timeout=BRIDGE_PORT_SECONDS)
         run.stage("public address", [], neighbours, after=answers)
 
 

@@ -10,8 +10,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, refuse, sh
-from nornir_stack.tasks.galera.door import list_databases, narrowing_blockers, native_hash, quote_identifier, sync_grants
+from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, sh
+from nornir_stack.tasks.galera.door import create_owned_databases, quote_identifier
 from nornir_stack.tasks.openstack.services.service import Database, Service
 from nornir_stack.tasks.openstack.services.topology_values import DATABASE_AUTHORITY, database_user
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
@@ -32,42 +32,11 @@ def databases(task: Task) -> Result[tuple[str, ...]]:
     """
     node = Node(task)
     topology = get_topology(task.nornir.inventory)
-    sql = MySqlClient(node)
     names = tuple(database.name for service in topology.services for database in service.databases)
-    existing = list_databases(sql)
-    grants: dict[str, list[str]] = {}
-    for name in names:
-        grants.setdefault(database_user(name), []).append(f"ALL ON {quote_identifier(name)}.*")
-    for user, declared in grants.items():
-        refuse(narrowing_blockers(sql, user, "%", declared))
-    for user in grants:
-        _create_user(sql, user, native_hash(topology.password(f"database {user}").reveal()))
-        _require_tls(sql, user)
-    for name in names:
-        if name not in existing:
-            sql.change(f"CREATE DATABASE {quote_identifier(name)} CHARACTER SET utf8mb3", idempotent=True)
-    for user, declared in grants.items():
-        sync_grants(sql, user, "%", declared)
+    owners = {name: database_user(name) for name in names}
+    passwords = {user: topology.password(f"database {user}") for user in owners.values()}
+    create_owned_databases(MySqlClient(node), owners, passwords)
     return node.result(names)
-
-
-def _create_user(sql: MySqlClient, user: str, password_hash: str) -> None:
-    rows = read_rows(sql, "SELECT authentication_string AS hash FROM mysql.user WHERE User = %s AND Host = '%%'", user)
-    if not rows or rows[0]["hash"] != password_hash:
-        verb, description = ("ALTER", "set the password of") if rows else ("CREATE", "create")
-        sql.change(
-            f"{verb} USER %s@'%%' IDENTIFIED BY PASSWORD %s",
-            user,
-            password_hash,
-            description=f"{description} {user}@%",
-            idempotent=True,
-        )
-
-
-def _require_tls(sql: MySqlClient, user: str) -> None:
-    rows = read_rows(sql, "SELECT ssl_type FROM mysql.user WHERE User = %s AND Host = '%%'", user)
-    if not rows or not rows[0]["ssl_type"]:
-        sql.change("ALTER USER %s@'%%' REQUIRE SSL", user, description=f"require TLS from {user}@%", idempotent=True)
 
 
 def read_database_authority(task: Task) -> Result[str]:

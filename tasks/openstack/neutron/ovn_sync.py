@@ -83,12 +83,8 @@ def _require_ports(node: Node, topology: Topology) -> None:
 def forget_old_databases(task: Task) -> Result[None]:
     """Let this chassis accept new databases. It would take them for an outdated copy of the old ones, and never connect."""
     node = Node(task)
-    if _is_active(node, OVN_CONTROLLER):
+    if is_active(node, OVN_CONTROLLER):
         node.change("ovn-appctl", "-t", OVN_CONTROLLER, "sb-cluster-state-reset", idempotent=True, keeps_connection=True)
-    if _is_active(node, OVN_METADATA_AGENT):
+    if is_active(node, OVN_METADATA_AGENT):
         node.change("systemctl", "stop", OVN_METADATA_AGENT, idempotent=True)  # `openstack.deploy` starts it again
     return node.result()
-
-
-def _is_active(node: Node, unit: str) -> bool:
-    return is_active(node, unit)

@@ -41,7 +41,7 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
     has_library_certificate,
 )
-from nornir_stack.tasks.system.door import RECORD, firewall, get_family, has_file, packages, service
+from nornir_stack.tasks.system.door import SECRET_RECORD, firewall, get_family, has_file, packages, service
 
 _OK = 200
 _PROXY_TYPE_FILE = "/etc/default/nova-consoleproxy"
@@ -115,7 +115,7 @@ def check_controller(task: Task) -> Result[None]:
     Without this check, the compute nodes would already give out https URLs when the proxy fails.
     """
     node = Node(task)
-    if has_file(node, RECORD):  # `openstack.deploy` has built this cloud
+    if has_file(node, SECRET_RECORD):  # `openstack.deploy` has built this cloud
         require_virtual_ips(node)
         get_topology(task.nornir.inventory)
     proxy = get_console_proxy(task.nornir.inventory)

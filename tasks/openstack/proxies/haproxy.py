@@ -15,7 +15,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script
-from nornir_stack.tasks.loadbalancer.door import CLOUD_PROXY_PORT, PUBLIC_UNIT, UNIT, check_config
+from nornir_stack.tasks.loadbalancer.door import CLOUD_PROXY_PORT, VIRTUAL_IP_UNITS, check_haproxy_config
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.security.certificates import PROXY_CERTIFICATE, write_service_certificate
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
@@ -26,7 +26,7 @@ from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import Topology, address_of, get_topology
 from nornir_stack.tasks.system.door import (
     packages,
-    render,
+    render_own_file,
     restart_if_stale,
     sysctl,
     write_drop_in,
@@ -101,24 +101,24 @@ def render_config(inventory: Inventory, host: str) -> str:
     topology = get_topology(inventory).on(host)
     swift_proxies = {name: address_of(inventory.hosts[name]) for name in get_layout(inventory).nodes}
     is_controller = host in topology.controllers
-    return _render(
-        "openstack.cfg",
-        host=host,
-        is_redundant=topology.is_redundant,
-        is_controller=is_controller,
-        listeners=list_listeners(topology, swift_proxies) if is_controller else [],
-        apis=list_api_ports(topology) if is_controller else {},
-        swift_port=OBJECT_STORE.port,
-        has_swift=host in swift_proxies,
-        swift_gateway_port=SWIFT_GATEWAY_PORT,
-        swift_proxies=swift_proxies if is_controller else {},
-        api_gateway=API_GATEWAY,
-        status_port=CLOUD_PROXY_PORT,
-        address=address_of(inventory.hosts[host]),
-        name=topology.internal_host,
-        certificate=PROXY_CERTIFICATE,
-        authority=AUTHORITY,
-    )
+    values = {
+        "host": host,
+        "is_redundant": topology.is_redundant,
+        "is_controller": is_controller,
+        "listeners": list_listeners(topology, swift_proxies) if is_controller else [],
+        "apis": list_api_ports(topology) if is_controller else {},
+        "swift_port": OBJECT_STORE.port,
+        "has_swift": host in swift_proxies,
+        "swift_gateway_port": SWIFT_GATEWAY_PORT,
+        "swift_proxies": swift_proxies if is_controller else {},
+        "api_gateway": API_GATEWAY,
+        "status_port": CLOUD_PROXY_PORT,
+        "address": address_of(inventory.hosts[host]),
+        "name": topology.internal_host,
+        "certificate": PROXY_CERTIFICATE,
+        "authority": AUTHORITY,
+    }
+    return render_own_file(_TEMPLATES / "openstack.cfg.j2", values)
 
 
 def api_proxy(task: Task) -> Result[None]:
@@ -133,7 +133,7 @@ def api_proxy(task: Task) -> Result[None]:
     write_service_certificate(node, PROXY_CERTIFICATE, group="root")
     text = render_config(inventory, node.name)
     if not node.gate.pending:  # HAProxy also reads the certificates
-        check_config(node, text)
+        check_haproxy_config(node, text)
 
     # During a boot, a service may start before its address exists.
     node.run_task(sysctl, values={"net.ipv4.ip_nonlocal_bind": 1}, label="virtual-address")
@@ -141,7 +141,9 @@ def api_proxy(task: Task) -> Result[None]:
         node.edit_lines(START_OPTIONS, with_loopback_address, ignore_pending=True)
     unit_file = f"/etc/systemd/system/{PROXY_UNIT}"
     write_own_file(node, PROXY_CONFIG, text)
-    write_unit_file(node, PROXY_UNIT, _render(PROXY_UNIT, config=PROXY_CONFIG, after=(UNIT, PUBLIC_UNIT)))
+    write_unit_file(
+        node, PROXY_UNIT, render_own_file(_TEMPLATES / f"{PROXY_UNIT}.j2", {"config": PROXY_CONFIG, "after": VIRTUAL_IP_UNITS})
+    )
     if topology.is_redundant and node.name in topology.controllers:
         _hold_clients_at_each_start(node, topology.on(node.name))
     node.run_task(restart_if_stale, unit=PROXY_UNIT, files=[PROXY_CONFIG, unit_file, PROXY_CERTIFICATE])
@@ -162,7 +164,3 @@ def with_loopback_address(lines: list[str]) -> list[str]:
     """Return the lines of /etc/default/openstack with one that gives uWSGI's socket an address."""
     own = f"""DAEMON_ARGS=$(echo "$DAEMON_ARGS" | sed 's/-socket :/-socket {LOOPBACK}:/') {_MARK}"""
     return [*(line for line in lines if not line.endswith(_MARK)), own]
-
-
-def _render(name: str, /, **values: object) -> str:
-    return render(name, (_TEMPLATES / f"{name}.j2").read_text(), values)

@@ -31,7 +31,7 @@ from nornir_stack.tasks.system.door import (
     certificate_names,
     packages,
     read_secret_file,
-    render,
+    render_own_file,
     restart_if_stale,
     write_host_certificate,
     write_own_file,
@@ -104,7 +104,7 @@ def render_site(inventory: Inventory, certificate: str, key: str, *, host: str =
         "objects": f"http://{LOOPBACK}:{SWIFT_GATEWAY_PORT}" if topology.has_swift else "",
         "objects_port": OBJECT_STORE.https_port,
     }
-    return render(_TEMPLATE.name, _TEMPLATE.read_text(), values)
+    return render_own_file(_TEMPLATE, values)
 
 
 def certificate_files(node: Node, topology: Topology) -> tuple[str, str]:

@@ -7,7 +7,7 @@ from nornir_stack.secret import describe_doubt, require_no_doubt
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.services.topology_values import derive_password
 from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret
-from nornir_stack.tasks.system.door import RECORD, has_file, read_text, write_own_file
+from nornir_stack.tasks.system.door import SECRET_RECORD, has_file, read_text, write_own_file
 
 RESTORE_MARKER = "/var/lib/nornir-stack/site-restore"  # from site.restore, until the cloud is deployed again
 _FORMAT = StoredFormat("the record of the secret")
@@ -18,7 +18,7 @@ def _fingerprint(secret: Secret) -> Secret:
 
 
 def _read_fingerprint(node: Node) -> str:
-    return _FORMAT.parse_text(read_text(node, RECORD), where=RECORD)
+    return _FORMAT.parse_text(read_text(node, SECRET_RECORD), where=SECRET_RECORD)
 
 
 def require_same_secret(node: Node, *secrets: Secret) -> None:
@@ -31,10 +31,10 @@ def require_same_secret(node: Node, *secrets: Secret) -> None:
         )
 
 
-def check_secret(task: Task) -> Result[None]:
-    """Check that the cloud on this controller has the secret of the inventory."""
+def check_secret(task: Task, *, old_secrets: tuple[Secret, ...] = ()) -> Result[None]:
+    """Check that the cloud on this controller has the secret of the inventory, or the one before an interrupted change."""
     node = Node(task)
-    require_same_secret(node, cloud_secret(task.nornir.inventory))
+    require_same_secret(node, cloud_secret(task.nornir.inventory), *old_secrets)
     return node.result()
 
 
@@ -50,14 +50,14 @@ def refuse_doubtful_new_secret(run: Run) -> None:
 def has_cloud(task: Task) -> Result[bool]:
     """Tell whether this controller belongs to a cloud that was deployed, or that is being restored."""
     node = Node(task)
-    return node.result(any(has_file(node, path) for path in (RECORD, RESTORE_MARKER)))
+    return node.result(any(has_file(node, path) for path in (SECRET_RECORD, RESTORE_MARKER)))
 
 
 def record_secret(task: Task) -> Result[None]:
     """Note on the controller which secret the cloud has."""
     node = Node(task)
-    node.make_directory(RECORD.rpartition("/")[0])
+    node.make_directory(SECRET_RECORD.rpartition("/")[0])
     fingerprint = _fingerprint(cloud_secret(task.nornir.inventory)).reveal()
     if _read_fingerprint(node) != fingerprint:
-        write_own_file(node, RECORD, _FORMAT.format_text(fingerprint), mode="0600", owner="root:root")
+        write_own_file(node, SECRET_RECORD, _FORMAT.format_text(fingerprint), mode="0600", owner="root:root")
     return node.result()

@@ -5,13 +5,20 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from nornir_stack import Node, Secret, command, read_script, sh
-from nornir_stack.tasks.ceph.door import install_client
+from nornir_stack.tasks.ceph.door import install_ceph_client
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
 from nornir_stack.tasks.openstack.services.glance import LOCATION_POLICY, LOCATION_RULES
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
-from nornir_stack.tasks.system.door import derive_lasting, has_file, line, restart_if_stale, write_drop_in, write_own_file
+from nornir_stack.tasks.system.door import (
+    derive_lasting,
+    ensure_line,
+    has_file,
+    restart_if_stale,
+    write_drop_in,
+    write_own_file,
+)
 
 _MEMCACHED_CONF = "/etc/memcached.conf"
 _TOKEN_KEYS, _CREDENTIAL_KEYS = "/etc/keystone/fernet-keys", "/etc/keystone/credential-keys"
@@ -30,7 +37,7 @@ for step in client.resources_update_operations:
 
 
 def _prepare_keystone(node: Node, topology: Topology) -> None:
-    node.run_task(line, path=_MEMCACHED_CONF, text=f"-l {topology.address}")
+    node.run_task(ensure_line, path=_MEMCACHED_CONF, text=f"-l {topology.address}")
     node.run_task(restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
     if not has_file(node, f"{_TOKEN_KEYS}/0"):
         node.make_directory(_TOKEN_KEYS, mode="0700", owner="keystone:keystone")
@@ -65,12 +72,12 @@ def _prepare_glance(node: Node, topology: Topology) -> None:
     if topology.ceph:
         node.make_directory(LOCATION_POLICY.rpartition("/")[0])
         write_own_file(node, LOCATION_POLICY, LOCATION_RULES)
-        install_client(node, "glance")
+        install_ceph_client(node, "glance")
 
 
 def _prepare_cinder(node: Node, topology: Topology) -> None:
     if topology.ceph:
-        install_client(node, "cinder")
+        install_ceph_client(node, "cinder")
     if topology.has_backups:
         node.remove_file(BACKUP_POLICY)
     else:

@@ -1,6 +1,6 @@
 """Cinder: volumes, on the controller and on storage nodes."""
 
-from nornir_stack.tasks.ceph.door import CONFIG as CEPH_CONF
+from nornir_stack.tasks.ceph.door import CEPH_CONF
 from nornir_stack.tasks.openstack.ceph import pools
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,

@@ -1,6 +1,6 @@
 """Glance: images."""
 
-from nornir_stack.tasks.ceph.door import CONFIG as CEPH_CONF
+from nornir_stack.tasks.ceph.door import CEPH_CONF
 from nornir_stack.tasks.openstack.ceph import pools
 from nornir_stack.tasks.openstack.services.common_options import (
     BEHIND_PROXY,

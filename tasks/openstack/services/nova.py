@@ -1,7 +1,6 @@
 """Nova: instances, on the controller and on compute nodes, and their SPICE consoles."""
 
-from nornir_stack.tasks.ceph.door import CONFIG as CEPH_CONF
-from nornir_stack.tasks.ceph.door import FULL
+from nornir_stack.tasks.ceph.door import CEPH_CONF, CEPH_FULL_RATIO
 from nornir_stack.tasks.openstack.ceph import pools
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,
@@ -162,7 +161,7 @@ def compute_configuration(
 
 def _disks_in_ceph(ceph: CephStorage) -> dict[str, Section]:
     # Each compute node reports the raw space of the whole Ceph to Placement, with its reserve and all copies.
-    ratio = CEPH_SHARE / 100 * FULL / ceph.copies / ceph.compute_nodes
+    ratio = CEPH_SHARE / 100 * CEPH_FULL_RATIO / ceph.copies / ceph.compute_nodes
     return {
         "DEFAULT": {"disk_allocation_ratio": f"{ratio:.4f}"},
         "libvirt": {

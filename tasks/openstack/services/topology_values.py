@@ -6,7 +6,7 @@ from typing import Literal
 
 from nornir_stack import Secret
 from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate
-from nornir_stack.tasks.system.door import derive, derive_lasting
+from nornir_stack.tasks.system.door import derive_from_secret, derive_lasting
 
 MEMCACHED_PORT, RABBITMQ_TLS_PORT = 11211, 5671
 DATABASE_AUTHORITY = "/etc/nornir-stack/https/database-ca.pem"  # a copy of the CA of Galera's members
@@ -192,7 +192,7 @@ class TopologyValues:
 
 def derive_password(secret: Secret, purpose: str) -> Secret:
     """Return the password for a purpose from the secret of a cloud."""
-    return Secret(literal=derive(secret, purpose).hex()[:32])
+    return Secret(literal=derive_from_secret(secret, purpose).hex()[:32])
 
 
 def lasting_password(secret: Secret, purpose: str) -> Secret:

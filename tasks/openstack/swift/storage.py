@@ -18,8 +18,8 @@ from nornir_stack.tasks.openstack.swift.proxy import GROUP, PROXY_CONF, write_pr
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_rings, ring_status
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.system.door import (
+    ensure_line,
     find_text,
-    line,
     observe,
     one_uptime_check,
     packages,
@@ -129,7 +129,7 @@ def _start_rsync(node: Node, addresses: Sequence[str]) -> None:
     """Start rsync for the replicators. It accepts copies from storage nodes only."""
     node.make_directory("/etc/rsyncd.d")
     write_own_file(node, MODULES, rsync_modules(addresses))
-    node.run_task(line, path=RSYNCD, text=_INCLUDE)
+    node.run_task(ensure_line, path=RSYNCD, text=_INCLUDE)
     node.run_task(restart_if_stale, unit="rsync.service", files=[RSYNCD, MODULES])
 
 

@@ -11,14 +11,14 @@ from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems
 from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys, share_newest_keys
-from nornir_stack.tasks.openstack.security.secret_record import record_secret, require_same_secret
+from nornir_stack.tasks.openstack.security.secret_record import check_secret, record_secret
 from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
 from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.swift.proxy import UNITS as PROXY_UNITS
 from nornir_stack.tasks.openstack.swift.proxy_config import get_filter
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
-from nornir_stack.tasks.openstack.topology import CONTROLLER, Topology, cloud_secret, get_topology
+from nornir_stack.tasks.openstack.topology import CONTROLLER, Topology, get_topology
 from nornir_stack.tasks.system.door import restart_unit
 
 
@@ -30,7 +30,7 @@ def check_secret_change(run: Run, old_secret: Secret | None) -> set[str]:
     if old_secret is None:
         run.read(inspect_controller, CONTROLLER, name="controller").require_all()
     else:
-        run.read(bind(check_both_secrets, old_secret=old_secret), CONTROLLER, name="controller").require_all()
+        run.read(bind(check_secret, old_secrets=(old_secret,)), CONTROLLER, name="controller").require_all()
     parts = run.read(optional_parts, OPENSTACK_HOSTS, name="parts")
     parts.require_all()
     return set().union(*parts.values())
@@ -45,13 +45,6 @@ def apply_new_secret(run: Run, parts: Collection[str]) -> None:
     _end_tokens(run, get_topology(run.inventory))
     if "S3" in parts:  # its filter keeps its own token until that expires, whatever Keystone answers
         configure_proxies(run, bind(restart_unit, unit=PROXY_UNITS[0]))
-
-
-def check_both_secrets(task: Task, *, old_secret: Secret) -> Result[None]:
-    """Check that the cloud has the secret of the inventory, or the one before an interrupted change."""
-    node = Node(task)
-    require_same_secret(node, cloud_secret(task.nornir.inventory), old_secret)
-    return node.result()
 
 
 def _end_tokens(run: Run, topology: Topology) -> None:

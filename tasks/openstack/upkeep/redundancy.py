@@ -8,7 +8,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, Result, Selector, Survey, UsageError, hosts, join_words
-from nornir_stack.tasks.ceph.door import count_copies, is_full, osd_problems, read_state
+from nornir_stack.tasks.ceph.door import ceph_state, count_ceph_copies
 from nornir_stack.tasks.galera.door import member_status
 from nornir_stack.tasks.loadbalancer.door import backend_status, virtual_ip_status
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
@@ -142,9 +142,9 @@ def host_parts(task: Task) -> Result[HostParts]:
     if CLOUD_DB.matches(task.host):
         works[DATABASE] = member_status(task).value.synced
     if CLOUD_CEPH.matches(task.host):
-        ceph = read_state(node)
-        works[DISKS] = bool(ceph.health) and not is_full(ceph) and not osd_problems(node.name, ceph)
-        if works[DISKS] and (not ceph.is_clean or ceph.copies < count_copies(inventory)):
+        ceph = ceph_state(task).value
+        works[DISKS] = ceph.serves_clients
+        if works[DISKS] and (not ceph.is_clean or ceph.copies < count_ceph_copies(inventory)):
             risks[DISKS] = "some data do not have all their copies"
     if node.name in layout.nodes:
         works[OBJECTS] = _answers(node, OBJECT_STORE)

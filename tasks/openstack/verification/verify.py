@@ -43,7 +43,7 @@ from nornir_stack.tasks.openstack.verification.suites import (
     select_tests,
     selection_remedy,
 )
-from nornir_stack.tasks.system.door import authority_certificate
+from nornir_stack.tasks.system.door import choose_authority_text
 
 _MORE_MEMORY = 64  # MiB, of the flavor to which tests resize
 _UPLOADING_TESTS = re.compile(r"\.test_(minimum_basic|instances_with_cinder_volumes)\.")
@@ -200,7 +200,7 @@ def prepare_tempest(task: Task, *, features: CloudFeatures, image: str, user: st
 def _authority_files(inventory: Inventory) -> dict[str, str]:
     if not has_library_certificate(inventory):
         return {}
-    return {"ca.pem": authority_certificate(cloud_authority(inventory)).decode()}
+    return {"ca.pem": choose_authority_text(None, cloud_authority(inventory))}
 
 
 def _copy_image(cloud: Any, *, guest: Guest) -> str:

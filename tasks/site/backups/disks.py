@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
-from nornir_stack.tasks.openstack.door import POOLS
+from nornir_stack.tasks.openstack.door import CLOUD_POOLS
 from nornir_stack.tasks.site.backups.catalog import DISK, Identity
 from nornir_stack.tasks.site.backups.store import run_restic
 from nornir_stack.tasks.system.door import observe
@@ -23,16 +23,16 @@ _LIST_SECONDS = 900.0
 def list_disks(task: Task) -> Result[tuple[str, ...]]:
     """List the disks of all images, volumes and instances, each as POOL/NAME."""
     node = Node(task)
-    return node.result(tuple(node.read(sh(_LIST, *POOLS, label="list the disks"), timeout=_LIST_SECONDS).lines))
+    return node.result(tuple(node.read(sh(_LIST, *CLOUD_POOLS, label="list the disks"), timeout=_LIST_SECONDS).lines))
 
 
 def remove_snapshots(task: Task) -> Result[None]:
     """Remove the snapshots that a backup has left, and the disks that Cinder and Glance could only move to the trash because of them."""
     node = Node(task)
-    find = sh(_FIND_SNAPSHOTS, SNAPSHOT, *POOLS, label="find the snapshots of a backup")
+    find = sh(_FIND_SNAPSHOTS, SNAPSHOT, *CLOUD_POOLS, label="find the snapshots of a backup")
     for snapshot in observe(node, find, timeout=_LIST_SECONDS).lines:
         node.change("rbd", "snap", "remove", "--no-progress", "--", snapshot, description=f"remove {snapshot}")
-    find = sh(_FIND_TRASH, SNAPSHOT, *POOLS, label="find them in the trash")
+    find = sh(_FIND_TRASH, SNAPSHOT, *CLOUD_POOLS, label="find them in the trash")
     for line in observe(node, find, timeout=_LIST_SECONDS).lines:
         pool, disk, name = line.split(" ", 2)
         words = ("--no-progress", "--pool", pool, "--image-id", disk)

@@ -10,8 +10,7 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
-from nornir_stack.tasks.galera.door import FOLDER as GALERA_FOLDER
-from nornir_stack.tasks.galera.door import manifest_problem
+from nornir_stack.tasks.galera.door import GALERA_BACKUP_FOLDER, database_manifest_problem
 from nornir_stack.tasks.openstack.door import require_saved_driver, service_files
 from nornir_stack.tasks.site.backups.catalog import DATABASES, FILES, SYSTEM, Identity
 from nornir_stack.tasks.site.backups.store import read_stored_file, run_restic
@@ -87,11 +86,13 @@ def check_saved_driver(task: Task, *, snapshot: str) -> Result[None]:
 def database_backup_problem(node: Node, snapshot: str, label: str) -> str:
     """Say why the restore of Galera would refuse the manifest of its backup in a snapshot, or return ''."""
     read = partial(read_stored_file, node, snapshot, label="read the description of the databases")
-    return manifest_problem(node, DATABASE_FOLDER, label, read)
+    return database_manifest_problem(node, DATABASE_FOLDER, label, read)
 
 
 def fetch_databases(task: Task, *, snapshot: str) -> Result[None]:
     """Bring the backup of Galera to the folder in which `galera.restore` looks for it."""
     node = Node(task)
-    run_restic(node, _UNPACK, f"{snapshot}:{DATABASE_FOLDER}", GALERA_FOLDER, description="fetch the backup of the databases")
+    run_restic(
+        node, _UNPACK, f"{snapshot}:{DATABASE_FOLDER}", GALERA_BACKUP_FOLDER, description="fetch the backup of the databases"
+    )
     return node.result()

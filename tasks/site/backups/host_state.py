@@ -8,8 +8,8 @@ from nornir_stack import Node, RefusedError, Result, read_script, settings_of, s
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.door import Galera
 from nornir_stack.tasks.openstack.door import CLOUD_DB, COMPUTE_ID, RESTORE_MARKER
-from nornir_stack.tasks.storage.door import LAST_BACKUP, parse_record
-from nornir_stack.tasks.system.door import RECORD, write_own_file
+from nornir_stack.tasks.storage.door import LAST_BACKUP, parse_backup_record
+from nornir_stack.tasks.system.door import SECRET_RECORD, write_own_file
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 from nornir_stack.text import parse_lists
 
@@ -50,13 +50,13 @@ class HostState:
 def host_state(task: Task) -> Result[HostState]:
     """Read what a host has of a cloud."""
     node = Node(task)
-    signs = [RECORD, "/etc/swift/object.ring.gz"]
+    signs = [SECRET_RECORD, "/etc/swift/object.ring.gz"]
     if CLOUD_DB.matches(task.host):
         signs.append(f"{settings_of(task.host, Galera).datadir}/grastate.dat")
     output = node.read(sh(_READ, RESTORE_MARKER, LAST_BACKUP, COMPUTE_ID, *signs, label="read the state of the host"))
     values = parse_lists(output.stdout)
     label, phase = parse_restore_marker("\n".join(values["restore"]))
-    last_backup = parse_record("\n".join(values["backup"]))
+    last_backup = parse_backup_record("\n".join(values["backup"]))
     state = HostState(
         is_deployed=bool(values["deployed"]),
         restore_label=label,

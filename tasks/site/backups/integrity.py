@@ -10,7 +10,7 @@ from nornir_stack.tasks.site.backups.catalog import DATABASES, MANIFEST, SEAL, B
 from nornir_stack.tasks.site.backups.files import database_backup_problem
 from nornir_stack.tasks.site.backups.host_state import HostState
 from nornir_stack.tasks.site.backups.store import Store, read_manifest, read_part
-from nornir_stack.tasks.system.door import DAY_SECONDS
+from nornir_stack.tasks.storage.door import DAY_SECONDS
 
 
 def loss_problems(store: Store, contents: StoreContents, states: Mapping[str, HostState]) -> list[str]:

@@ -3,11 +3,11 @@
 from collections.abc import Collection, Sequence
 from typing import Literal
 
-from nornir_stack.tasks.openstack.door import CloudContents, Resource
+from nornir_stack.tasks.openstack.door import CloudContents, CloudResource
 from nornir_stack.text import did_you_mean
 
 
-def select_resources(contents: CloudContents, projects: Literal["all"] | Sequence[str]) -> list[Resource]:
+def select_resources(contents: CloudContents, projects: Literal["all"] | Sequence[str]) -> list[CloudResource]:
     """Return all images, and the volumes and instances of these projects."""
     names = contents.projects if projects == "all" else projects
     everything = projects == "all"  # also what a deleted project has left
@@ -22,12 +22,12 @@ def project_warnings(contents: CloudContents, projects: Literal["all"] | Sequenc
     ]
 
 
-def lost_resources(resources: Sequence[Resource], existing: Collection[str]) -> list[Resource]:
+def lost_resources(resources: Sequence[CloudResource], existing: Collection[str]) -> list[CloudResource]:
     """Return the resources that have no disk."""
     return [resource for resource in resources if resource.needs_disk and not resource.disks(existing)]
 
 
-def unknown_disks(resources: Sequence[Resource], existing: Collection[str]) -> list[str]:
+def unknown_disks(resources: Sequence[CloudResource], existing: Collection[str]) -> list[str]:
     """Return the disks that belong to no resource."""
     known = {disk for resource in resources for disk in resource.disks(existing)}
     return [disk for disk in existing if disk not in known]

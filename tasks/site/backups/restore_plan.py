@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from nornir_stack.tasks.openstack.door import Resource
+from nornir_stack.tasks.openstack.door import CloudResource
 from nornir_stack.tasks.site.backups.catalog import SYSTEM, Manifest
 from nornir_stack.tasks.site.backups.host_state import HostState
 from nornir_stack.tasks.site.backups.resources import lost_resources, unknown_disks
@@ -70,7 +70,7 @@ def missing_host_warnings(manifest: Manifest, declared: Collection[str]) -> list
     ]
 
 
-def loss_warnings(resources: Sequence[Resource], disks: Collection[str]) -> list[str]:
+def loss_warnings(resources: Sequence[CloudResource], disks: Collection[str]) -> list[str]:
     """Name what the restored cloud lists but Ceph does not have, and the opposite."""
     warnings = [
         f"Not restored: the {resource} ({resource.id}), because the backup does not have its disk. Delete it."
@@ -84,7 +84,7 @@ def loss_warnings(resources: Sequence[Resource], disks: Collection[str]) -> list
     return warnings
 
 
-def stopped_warnings(expected: Sequence[Resource], states: Mapping[str, HostState]) -> list[str]:
+def stopped_warnings(expected: Sequence[CloudResource], states: Mapping[str, HostState]) -> list[str]:
     """Name the instances that ran at the time of the backup and do not run now."""
     running = {uuid for state in states.values() for uuid in state.running}
     stopped = [instance.id for instance in expected if instance.id not in running]
@@ -93,7 +93,7 @@ def stopped_warnings(expected: Sequence[Resource], states: Mapping[str, HostStat
     return [f"These instances have not started: {shorten_list(stopped)}. Try: openstack server reboot --hard ID"]
 
 
-def running_warnings(resources: Sequence[Resource], states: Mapping[str, HostState]) -> list[str]:
+def running_warnings(resources: Sequence[CloudResource], states: Mapping[str, HostState]) -> list[str]:
     """Name the instances that were started after the backup. Nova stops a guest that its database knows as stopped."""
     running = {uuid for state in states.values() for uuid in state.running}
     started = [resource.id for resource in resources if resource.id in running and not resource.is_active]

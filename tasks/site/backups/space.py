@@ -7,7 +7,7 @@ from collections.abc import Collection
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, format_size
-from nornir_stack.tasks.openstack.door import POOLS
+from nornir_stack.tasks.openstack.door import CLOUD_POOLS
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import Store, get_store, read_from, store_contents
 
@@ -41,7 +41,7 @@ def disk_sizes(task: Task) -> Result[dict[str, int]]:
     """Show the used bytes of each disk (POOL/NAME), including its snapshots."""
     node = Node(task)
     sizes: Counter[str] = Counter()
-    for pool in POOLS:
+    for pool in CLOUD_POOLS:
         usage = json.loads(node.read("rbd", "du", "--format=json", "--pool", pool, timeout=_MEASURE_SECONDS).stdout)
         for row in usage["images"]:
             sizes[f"{pool}/{row['name']}"] += row["used_size"]

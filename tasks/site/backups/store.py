@@ -28,8 +28,8 @@ from nornir_stack import (
 from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_CEPH, CLOUD_DB, OPENSTACK_HOSTS, cloud_secret, cloud_settings
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, Backup, Manifest, StoreContents, parse_backups, parse_manifest
 from nornir_stack.tasks.site.settings import BackupSettings
-from nornir_stack.tasks.storage.door import BackupBucket
-from nornir_stack.tasks.system.door import DAY_SECONDS, derive_lasting
+from nornir_stack.tasks.storage.door import DAY_SECONDS, BackupBucket
+from nornir_stack.tasks.system.door import derive_lasting
 from nornir_stack.tasks.vm.door import VMS
 
 SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB

@@ -10,7 +10,7 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Secret, Selector, bind, hosts, sh
-from nornir_stack.tasks.galera.door import product_blockers
+from nornir_stack.tasks.galera.door import database_product_blockers
 from nornir_stack.tasks.openstack.door import OPENSTACK_HOSTS, address_of, cloud_password
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import READ_CONTENTS, SSH_CONFIG, SSH_FOLDER, get_store, read_from
@@ -38,7 +38,7 @@ Host store
 def open_store(run: Run, clients: Selector) -> StoreContents | None:
     """Let hosts reach the store, and return its backups. None: the store does not exist yet."""
     store = get_store(run.inventory)
-    run.refuse(product_blockers(run.inventory))
+    run.refuse(database_product_blockers(run.inventory))
     host_keys: tuple[str, ...] = ()
     if store.host:
         host_keys = read_from(run, store.host, read_host_keys, name="host keys")

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, format_size, read_script, settings_of, sh
-from nornir_stack.tasks.ceph.door import CEPH, FREE_PERCENT, SMALLEST_OSD, Ceph
+from nornir_stack.tasks.ceph.door import CEPH, CEPH_FREE_PERCENT, SMALLEST_OSD, Ceph
 from nornir_stack.tasks.vm.door import PlannedFile, plan_disk_files
 
 _READ = read_script("read_space.sh")
@@ -24,7 +24,7 @@ class FileSystem:
     @property
     def reserve(self) -> int:
         """The bytes that must stay free for the monitor of Ceph."""
-        return 0 if all(file.vm for file in self.files) else self.total * FREE_PERCENT // 100
+        return 0 if all(file.vm for file in self.files) else self.total * CEPH_FREE_PERCENT // 100
 
 
 def read_space(task: Task) -> Result[tuple[FileSystem, ...]]:

@@ -18,11 +18,10 @@ class LastBackup:
     store: str = ""
     label: str = ""
 
-
-def format_record(backup: LastBackup) -> str:
-    """Return the content of the record. The time is that of its file."""
-    place = ELSEWHERE if backup.is_elsewhere else ON_THE_MACHINE
-    return _FORMAT.format_text(f"{place} {backup.store}\n{backup.label}\n")
+    def format_record(self) -> str:
+        """Return the content of the record. The time is that of its file."""
+        place = ELSEWHERE if self.is_elsewhere else ON_THE_MACHINE
+        return _FORMAT.format_text(f"{place} {self.store}\n{self.label}\n")
 
 
 def parse_record(text: str) -> LastBackup:

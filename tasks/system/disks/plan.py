@@ -13,7 +13,6 @@ Filesystem = Literal["ext4", "xfs"]
 # xfsprogs 5.19 and later refuse less than 300 MB. Both sizes include the partition table.
 MIN_SIZE: dict[str, Size] = {"ext4": Size.parse("16M"), "xfs": Size.parse("304M")}
 MAX_LABEL_LENGTH = {"ext4": 16, "xfs": 12}
-_SYSTEM_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/usr", "/var"})
 
 
 @dataclass(frozen=True)
@@ -50,13 +49,13 @@ def plan_disk(disk: Disk, state: MountState, desired: DesiredDisk, *, uuid: str,
     Args:
         uuid: The UUID for a new file system.
     """
-    check_usable(disk)
+    disk.check_usable()
     _check_suitable(disk, desired)
     target = _find_target(disk, desired)
     if target and _is_desired(target, disk, state, desired):
         _check_mount_point(disk, state, desired, target.path)
         return _adoption_steps(target, state, desired, (*_network_mount_options(disk), *state.flags))
-    check_unused(disk)
+    disk.check_unused()
     _check_mount_point(disk, state, desired, "")
     # The fstab line is written after mkfs. So with this line, an empty partition of ours is not from an interrupted run.
     in_fstab = any(entry.mount == desired.mount for entry in fstab.parse_fstab(list(state.fstab)))
@@ -69,27 +68,6 @@ def plan_disk(disk: Disk, state: MountState, desired: DesiredDisk, *, uuid: str,
         else ""
     )
     return [*wipe_steps([disk], confirm, hint), *_creation_steps(disk, None, desired, uuid)]
-
-
-def check_usable(disk: Disk) -> None:
-    """Raise RefusedError for a device that does not exist, has the operating system, or cannot be read and written."""
-    if disk.kind != "block":
-        problem = f"is a {disk.kind}, not a block device" if disk.kind else "does not exist"
-        raise RefusedError(f"{disk} {problem}. `lsblk` lists the disks of the host.")
-    if system := [mount for mount, _ in disk.mounts if mount in _SYSTEM_MOUNTS]:
-        raise RefusedError(f"{disk} has the operating system ({', '.join(system)}). Choose another disk.")
-    if disk.unreadable:
-        why = "Its server does not answer" if disk.is_remote else "It has no medium, or access is denied"
-        raise RefusedError(f"{disk} cannot be read, so its contents are unknown. {why}.")
-    if disk.read_only:
-        raise RefusedError(f"{disk} is read-only. Choose another disk.")
-
-
-def check_unused(disk: Disk) -> None:
-    """Raise RefusedError if a disk is mounted or in use by swap, LVM, RAID or others."""
-    uses = [f"{source} is mounted on {mount}" for mount, source in disk.mounts] + [f"used by {user}" for user in disk.users]
-    if uses:
-        raise RefusedError(f"{disk} is in use: {'; '.join(uses)}. Unmount or release the disk, or choose another one.")
 
 
 def _list_contents(disk: Disk) -> list[str]:

@@ -4,11 +4,12 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from nornir_stack import Node, read_script, sh
+from nornir_stack import Node, RefusedError, read_script, sh
 from nornir_stack.tasks.system.disks.fstab import MOUNT_FLAGS
 from nornir_stack.text import parse_pairs
 
 _PROBE = read_script("probe.sh")
+_SYSTEM_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/usr", "/var"})
 
 
 @dataclass(frozen=True)
@@ -67,6 +68,25 @@ class Disk:
     def has_contents(self) -> bool:
         """Whether a wipe would delete something."""
         return bool(self.signature or self.other_signatures or self.partitions or self.data_checksum)
+
+    def check_usable(self) -> None:
+        """Raise RefusedError for a device that does not exist, has the operating system, or cannot be read and written."""
+        if self.kind != "block":
+            problem = f"is a {self.kind}, not a block device" if self.kind else "does not exist"
+            raise RefusedError(f"{self} {problem}. `lsblk` lists the disks of the host.")
+        if system := [mount for mount, _ in self.mounts if mount in _SYSTEM_MOUNTS]:
+            raise RefusedError(f"{self} has the operating system ({', '.join(system)}). Choose another disk.")
+        if self.unreadable:
+            why = "Its server does not answer" if self.is_remote else "It has no medium, or access is denied"
+            raise RefusedError(f"{self} cannot be read, so its contents are unknown. {why}.")
+        if self.read_only:
+            raise RefusedError(f"{self} is read-only. Choose another disk.")
+
+    def check_unused(self) -> None:
+        """Raise RefusedError if a disk is mounted or in use by swap, LVM, RAID or others."""
+        uses = [f"{source} is mounted on {mount}" for mount, source in self.mounts] + [f"used by {user}" for user in self.users]
+        if uses:
+            raise RefusedError(f"{self} is in use: {'; '.join(uses)}. Unmount or release the disk, or choose another one.")
 
 
 @dataclass(frozen=True)

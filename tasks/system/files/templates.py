@@ -123,6 +123,11 @@ def render(name: str, text: str, values: Mapping[str, Any], *, folder: str = "")
         raise UsageError(f"{_place_of(error, name)}: {error}") from None
 
 
+def render_own_file(template: Path, values: Mapping[str, Any]) -> str:
+    """Render a template that comes with this library."""
+    return render(template.name, template.read_text(), values)
+
+
 def render_file(source: str, *, folder: str, values: Mapping[str, Any]) -> str:
     """Render a template from a file of this machine, as `render` does."""
     try:

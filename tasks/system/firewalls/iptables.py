@@ -9,8 +9,6 @@ from nornir_stack.tasks.system.firewalls.rules import (
     ADDRESS_BITS,
     ALL_PORTS,
     GUEST_DEVICE,
-    IPV4,
-    IPV6,
     PORTLESS_PROTOCOLS,
     AcceptRule,
     ChainRule,
@@ -24,6 +22,7 @@ from nornir_stack.tasks.system.firewalls.rules import (
     merge_ranges,
     overlaps,
 )
+from nornir_stack.values import IPV4, IPV6
 
 PROGRAMS = {IPV4: "iptables", IPV6: "ip6tables"}
 _REJECTING = {"DROP", "REJECT", "RETURN", "QUEUE", "NFQUEUE", "TARPIT"}

@@ -14,8 +14,6 @@ from typing import Any
 from nornir_stack.tasks.system.firewalls.rules import (
     ALL_PORTS,
     GUEST_DEVICE,
-    IPV4,
-    IPV6,
     PORTLESS_PROTOCOLS,
     AcceptRule,
     ChainRule,
@@ -29,6 +27,7 @@ from nornir_stack.tasks.system.firewalls.rules import (
     merge_ranges,
     overlaps,
 )
+from nornir_stack.values import IPV4, IPV6
 
 # No include of others reads this folder. Their wildcards would load our file before the chains that it needs.
 DROP_IN = "/etc/nornir-stack/nftables/{}.nft"

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Survey, parses_arguments, read_script, sh
+from nornir_stack import Node, RefusedError, Result, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.firewalls import firewalld, iptables, nftables, ufw
 from nornir_stack.tasks.system.firewalls.rules import (
     AcceptRule,
@@ -87,11 +87,6 @@ def port_status(task: Task, *, purpose: str, ports: Sequence[str], sources: Sequ
     node = Node(task)
     rules = rule_set(purpose, ports, sources)
     return node.result(get_port_status(read_firewall(node, rules), rules))
-
-
-def closed_port_problems(survey: Survey[PortStatus]) -> list[str]:
-    """List the closed ports of each host."""
-    return [f"{host}: {opening} is closed" for host, status in survey.items() for opening in status.closed]
 
 
 def get_port_status(state: Firewall, rules: RuleSet) -> PortStatus:

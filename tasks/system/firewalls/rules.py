@@ -3,12 +3,10 @@
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Network, IPv6Network
 
 from nornir_stack import UsageError
-from nornir_stack.values import LAST_PORT, parse_network
+from nornir_stack.values import IPV4, IPV6, LAST_PORT, AnyNetwork, parse_network
 
-Network = IPv4Network | IPv6Network
 Ranges = tuple[tuple[int, int], ...]  # sorted, with both ends included, without overlaps
 
 # The manual of Galera, "Firewall settings": clients, group communication (UDP with multicast), IST, SST. 873 is rsync.
@@ -17,7 +15,6 @@ PORT_SETS: Mapping[str, tuple[str, ...]] = {
 }
 PORTLESS_PROTOCOLS: Mapping[str, int] = {"vrrp": 112}  # with the numbers of IANA
 ALL_PORTS: Ranges = ((0, 65535),)
-IPV4, IPV6 = 4, 6
 ADDRESS_BITS = {IPV4: 32, IPV6: 128}
 
 # Devices of VMs and containers. Their programs (Calico, Neutron, libvirt, Docker) filter what comes from there.
@@ -43,7 +40,7 @@ class RuleSet:
 
     name: str
     ports: Mapping[str, Ranges]  # by protocol
-    sources: tuple[Network, ...]
+    sources: tuple[AnyNetwork, ...]
 
     @property
     def comment(self) -> str:
@@ -128,14 +125,14 @@ def _parse_port(text: str) -> tuple[str, int, int]:
     return found[3], first, last
 
 
-def _parse_sources(texts: Iterable[str]) -> tuple[Network, ...]:
+def _parse_sources(texts: Iterable[str]) -> tuple[AnyNetwork, ...]:
     """Parse networks. Drop those that are a part of another one."""
     try:
         networks = {parse_network(text) for text in texts}
     except ValueError as error:
         raise UsageError(f"sources: {error}. Write an address or a network, such as 10.0.32.0/24.") from error
 
-    def is_part(inner: Network, outer: Network) -> bool:
+    def is_part(inner: AnyNetwork, outer: AnyNetwork) -> bool:
         same = inner != outer and inner.version == outer.version
         return same and _contains(address_ranges([outer]), address_ranges([inner])[0])
 
@@ -154,7 +151,7 @@ def merge_ranges(ranges: Sequence[tuple[int, int]]) -> Ranges:
     return tuple(merged)
 
 
-def address_ranges(networks: Iterable[Network]) -> Ranges:
+def address_ranges(networks: Iterable[AnyNetwork]) -> Ranges:
     """Convert networks of one IP version to ranges of numbers."""
     return merge_ranges([(int(network.network_address), int(network.broadcast_address)) for network in networks])
 
@@ -169,7 +166,7 @@ def format_ports(ranges: Ranges, dash: str = "-") -> list[str]:
     return [str(first) if first == last else f"{first}{dash}{last}" for first, last in ranges]
 
 
-def format_network(network: Network) -> str:
+def format_network(network: AnyNetwork) -> str:
     """Format a network. A single address has no prefix length."""
     return str(network.network_address) if network.num_addresses == 1 else str(network)
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException
 
 from nornir_stack import ConnectError, ConnectReason, Node
-from nornir_stack.text import url_host
+from nornir_stack.text import format_endpoint
 
 _TIMEOUT = 20.0
 _BEGINNING = 1 << 16  # bytes
@@ -55,7 +55,7 @@ def probe_http(
             return HttpAnswer(response.status, response.reason, headers, response.read(None if whole else _BEGINNING))
     except (HTTPException, OSError) as error:
         protocol = "HTTPS" if tls else "HTTP"
-        return HttpAnswer(0, f"the server on {_format(peer)} does not answer in {protocol}: {error!r:.200}")
+        return HttpAnswer(0, f"the server on {format_endpoint(*peer)} does not answer in {protocol}: {error!r:.200}")
     finally:
         socket.close()
 
@@ -74,9 +74,5 @@ def probe_port(node: Node, peer: tuple[str, int]) -> str:
 
 def _explain(error: ConnectError, peer: tuple[str, int]) -> str:
     if error.reason is ConnectReason.CLOSED:
-        return f"nothing listens on {_format(peer)}"
+        return f"nothing listens on {format_endpoint(*peer)}"
     return _SOURCE.sub("", str(error))
-
-
-def _format(peer: tuple[str, int]) -> str:
-    return f"{url_host(peer[0])}:{peer[1]}"

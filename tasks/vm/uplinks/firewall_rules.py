@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from nornir_stack.tasks.networking.door import NetworkState, RouteState, UplinkMode
 from nornir_stack.tasks.system.door import (
     PRIVATE_RANGES,
-    format_chain,
-    format_names,
-    format_set,
-    format_tables,
+    format_nft_chain,
+    format_nft_names,
+    format_nft_set,
+    format_nft_tables,
 )
 from nornir_stack.tasks.vm.uplinks.proxy_arp import MARK
 
@@ -90,7 +90,7 @@ def rules(networks: Sequence[PublicNetwork], routed_networks: Sequence[str] = ()
         "arp": list(_arp(networks, isolation)),
         "bridge": list(_bridge(networks)),
     }
-    return format_tables(TABLE, bodies, comment="written by nornir_stack from `uplinks` and `hypervisor` in the inventory")
+    return format_nft_tables(TABLE, bodies, comment="written by nornir_stack from `uplinks` and `hypervisor` in the inventory")
 
 
 def _by_interface(networks: Sequence[PublicNetwork]) -> dict[str, list[PublicNetwork]]:
@@ -104,7 +104,7 @@ def _ip(networks: Sequence[PublicNetwork], routed_networks: Sequence[str], isola
     routed = [network for network in networks if network.mode != "bridged"]
     forward, gateway = [], []
     for network in routed:
-        own = format_set(network.ranges)
+        own = format_nft_set(network.ranges)
         forward.append(f'iifname "{network.bridge}" ip saddr != {own} drop')
         forward.append(f'oifname "{network.bridge}" ip daddr != {own} drop')
         if network.mode == "nat":
@@ -112,14 +112,14 @@ def _ip(networks: Sequence[PublicNetwork], routed_networks: Sequence[str], isola
         if network.gateway:
             match = f'iifname "{network.bridge}" ip daddr {network.gateway} ct state new'
             gateway.append(f"{match} {_REJECT}")
-    yield from format_chain(
+    yield from format_nft_chain(
         "forward", [*forward, *_isolate_forwarded(isolation), *_limit_uplinks(routed, routed_networks, isolation)]
     )
-    yield from format_chain("input", [*gateway, *_isolate_host(isolation)])
+    yield from format_nft_chain("input", [*gateway, *_isolate_host(isolation)])
     for hook in ("prerouting", "output"):
-        yield from format_chain(hook, _translate_targets(networks), kind="nat", priority=-110)  # before Docker's ports
+        yield from format_nft_chain(hook, _translate_targets(networks), kind="nat", priority=-110)  # before Docker's ports
     sources = [*_translate_sources(networks), *_masquerade(isolation)]
-    yield from format_chain("postrouting", sources, kind="nat", priority=110)  # after libvirt's
+    yield from format_nft_chain("postrouting", sources, kind="nat", priority=110)  # after libvirt's
 
 
 def _translate_targets(networks: Sequence[PublicNetwork]) -> list[str]:
@@ -134,7 +134,7 @@ def _translate_sources(networks: Sequence[PublicNetwork]) -> Iterator[str]:
     for network in networks:
         if network.mode != "nat":
             continue
-        way_out, own = f'oifname "{network.interface}"', format_set(network.ranges)
+        way_out, own = f'oifname "{network.interface}"', format_nft_set(network.ranges)
         yield from (f"{way_out} ip saddr {inside} snat to {outside}" for outside, inside in network.translated.items())
         yield f"{way_out} ip saddr {own} masquerade"
         # An instance uses the outside address of another one. The answer must pass the host too.
@@ -147,10 +147,10 @@ def _limit_uplinks(networks: Sequence[PublicNetwork], routed_networks: Sequence[
         own = [address for network in mine for address in network.ranges]
         # A packet for a forwarded port has the address of a VM or container behind NAT at this point.
         match = f'iifname "{interface}" {_NEW}'
-        yield f"{match} ip daddr {format_set([*own, *routed_networks])} accept"
+        yield f"{match} ip daddr {format_nft_set([*own, *routed_networks])} accept"
         yield from (f"{match} ip daddr {network} drop" for network in isolation.declared_networks)
         if not isolation.was_router:
-            yield f"{match} meta oifkind {format_names(_GUEST_KINDS)} accept"
+            yield f"{match} meta oifkind {format_nft_names(_GUEST_KINDS)} accept"
             yield f'{match} drop comment "{NO_ROUTER}"'
 
 
@@ -158,16 +158,18 @@ def _isolate_host(isolation: Isolation) -> list[str]:
     lines = []
     closed = [*isolation.private_networks, *isolation.gateways]
     if isolation.uplinks and closed:
-        match = f"iifname {format_names(isolation.uplinks)} ct state new meta l4proto {{ tcp, udp }}"
-        lines.append(f"{match} ip daddr {format_set(closed)} drop")
+        match = f"iifname {format_nft_names(isolation.uplinks)} ct state new meta l4proto {{ tcp, udp }}"
+        lines.append(f"{match} ip daddr {format_nft_set(closed)} drop")
     if isolation.instance_bridges:
-        match = f"iifname {format_names(isolation.instance_bridges)}"
+        match = f"iifname {format_nft_names(isolation.instance_bridges)}"
         lines.append(f"{match} udp dport 67 accept")  # libvirt's DHCP
         if isolation.gateways:
-            lines.append(f"{match} ip daddr {format_set(isolation.gateways)} udp dport 53 accept")  # and its name server
+            lines.append(f"{match} ip daddr {format_nft_set(isolation.gateways)} udp dport 53 accept")  # and its name server
         if isolation.open_networks:
-            lines.append(f"{match} ip daddr {format_set(isolation.open_networks)} accept")
-        lines += [f"{match} ct state new ip daddr {format_set(each)} {_REJECT}" for each in (PRIVATE_RANGES, closed) if each]
+            lines.append(f"{match} ip daddr {format_nft_set(isolation.open_networks)} accept")
+        lines += [
+            f"{match} ct state new ip daddr {format_nft_set(each)} {_REJECT}" for each in (PRIVATE_RANGES, closed) if each
+        ]
     return lines
 
 
@@ -175,14 +177,14 @@ def _isolate_forwarded(isolation: Isolation) -> list[str]:
     lines = []
     outside = [*isolation.uplinks, *isolation.instance_bridges]
     if outside and isolation.private_networks:
-        lines.append(f"iifname {format_names(outside)} {_NEW} ip daddr {format_set(isolation.private_networks)} drop")
+        lines.append(f"iifname {format_nft_names(outside)} {_NEW} ip daddr {format_nft_set(isolation.private_networks)} drop")
     if isolation.instance_bridges:
-        match = f"iifname {format_names(isolation.instance_bridges)}"
+        match = f"iifname {format_nft_names(isolation.instance_bridges)}"
         lines.append(f"{match} meta l4proto {{ tcp, udp }} th dport 53 accept")  # the name server of the LAN
         lines += [
             f"{match} ip daddr {each} accept" for each in (*isolation.instance_bridges.values(), *isolation.open_networks)
         ]
-        lines.append(f"{match} {_NEW} ip daddr {format_set(PRIVATE_RANGES)} {_REJECT}")
+        lines.append(f"{match} {_NEW} ip daddr {format_nft_set(PRIVATE_RANGES)} {_REJECT}")
     return lines
 
 
@@ -198,8 +200,8 @@ def _ip6(isolation: Isolation) -> list[str]:
     """Close the link-local address of the host, and its private ones."""
     if not isolation.instance_bridges:
         return []
-    match = f"iifname {format_names(isolation.instance_bridges)} ct state new meta l4proto {{ tcp, udp }}"
-    return format_chain("input", [f"{match} ip6 daddr {{ fc00::/7, fe80::/10 }} drop"])
+    match = f"iifname {format_nft_names(isolation.instance_bridges)} ct state new meta l4proto {{ tcp, udp }}"
+    return format_nft_chain("input", [f"{match} ip6 daddr {{ fc00::/7, fe80::/10 }} drop"])
 
 
 def _arp(networks: Sequence[PublicNetwork], isolation: Isolation) -> Iterator[str]:
@@ -209,11 +211,11 @@ def _arp(networks: Sequence[PublicNetwork], isolation: Isolation) -> Iterator[st
         own = [address for network in mine for address in network.ranges]
         guests = dict.fromkeys(cidr for network in mine for cidr in network.guest_networks)
         request = f'iifname "{interface}" arp operation request'
-        lines.append(f'iifname "{interface}" arp saddr ip {format_set(own)} drop')
+        lines.append(f'iifname "{interface}" arp saddr ip {format_nft_set(own)} drop')
         lines += [f"{request} arp daddr ip {cidr} drop" for cidr in isolation.private_networks]
-        lines += [f"{request} arp daddr ip {served} accept" for served in (format_set(own), *guests)]
+        lines += [f"{request} arp daddr ip {served} accept" for served in (format_nft_set(own), *guests)]
         lines.append(f"{request} meta mark set {MARK}")
-    yield from format_chain("input", lines)
+    yield from format_nft_chain("input", lines)
 
 
 def _bridge(networks: Sequence[PublicNetwork]) -> Iterator[str]:
@@ -221,13 +223,13 @@ def _bridge(networks: Sequence[PublicNetwork]) -> Iterator[str]:
     lines = []
     for interface, mine in _by_interface([network for network in networks if network.mode == "bridged"]).items():
         own = [address for network in mine for address in network.ranges]
-        lines.append(f'oifname "{interface}" arp saddr ip != {format_set([*own, _ARP_PROBE])} drop')
-        lines.append(f'oifname "{interface}" ip saddr != {format_set(own)} drop')
-        lines.append(f'iifname "{interface}" arp operation request arp daddr ip != {format_set(own)} drop')
+        lines.append(f'oifname "{interface}" arp saddr ip != {format_nft_set([*own, _ARP_PROBE])} drop')
+        lines.append(f'oifname "{interface}" ip saddr != {format_nft_set(own)} drop')
+        lines.append(f'iifname "{interface}" arp operation request arp daddr ip != {format_nft_set(own)} drop')
         # The guests of the other hypervisors come through the uplink too.
         if only_here := [address for network in mine if not network.is_shared for address in network.ranges]:
-            lines.append(f'iifname "{interface}" arp saddr ip {format_set(only_here)} drop')
-    yield from format_chain("forward", lines)
+            lines.append(f'iifname "{interface}" arp saddr ip {format_nft_set(only_here)} drop')
+    yield from format_nft_chain("forward", lines)
 
 
 def docker_exceptions(networks: Iterable[PublicNetwork]) -> list[str]:

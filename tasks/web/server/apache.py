@@ -1,8 +1,6 @@
 """Install Apache with PHP and the test page."""
 
-from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
-from typing import Any
 
 from nornir.core.task import Task
 
@@ -14,7 +12,7 @@ from nornir_stack.tasks.system.door import (
     is_stale,
     packages,
     reload_service,
-    render,
+    render_own_file,
     service,
     service_status,
     write_own_file,
@@ -89,8 +87,8 @@ def _reload_if_running(task: Task, *, unit: str) -> Result[None]:
 
 def render_page(mine: Web) -> str:
     """Return the text of the page, with the password. Diffs and reports redact it."""
-    return _render(
-        "page.php",
+    return render_own_file(
+        _TEMPLATES / "page.php.j2",
         {
             "db_host": quote_php(mine.db_host),
             "user": quote_php(mine.user),
@@ -105,7 +103,7 @@ def render_page(mine: Web) -> str:
 def render_apache_config(mine: Web) -> str:
     """Return Apache's configuration for the folder of the page."""
     path = PurePosixPath(mine.page)
-    return _render("apache.conf", {"folder": path.parent, "name": path.name})
+    return render_own_file(_TEMPLATES / "apache.conf.j2", {"folder": path.parent, "name": path.name})
 
 
 def quote_php(value: str | Secret) -> str | Secret:
@@ -121,7 +119,3 @@ def quote_php(value: str | Secret) -> str | Secret:
         return Secret(literal=f"'{inner}'")
     escaped = value.replace("\\", "\\\\").replace("'", "\\'")
     return f"'{escaped}'"
-
-
-def _render(name: str, values: Mapping[str, Any]) -> str:
-    return render(f"{name}.j2", (_TEMPLATES / f"{name}.j2").read_text(), values)

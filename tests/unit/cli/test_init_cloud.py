@@ -21,7 +21,8 @@ from nornir_stack.importers.machine import Machine
 from nornir_stack.inventory import host_rows, load, networks_of
 from nornir_stack.tasks.networking.planning.validation import networking_problems
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
-from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, outside_address, public_ranges, with_uplink_bridges
+from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, with_uplink_bridges
+from nornir_stack.tasks.openstack.installation.access import outside_address
 from nornir_stack.tasks.vm.guest.specs import reserved_memory
 from tests import ROOT
 from tests.unit.shown_commands import join_continued_lines
@@ -333,7 +334,7 @@ def test_a_bridged_cloud_takes_only_its_part_of_the_lan(tmp_path: Path, machine:
     network = networks_of(inventory.defaults)["public"]
     uplink = settings_of(inventory.hosts["host1"], UplinkSettings).networks["public"]
     assert (str(network.cidr), str(network.gateway)) == ("192.168.1.0/24", "192.168.1.1")
-    assert public_ranges(network, uplink) == ("192.168.1.66-192.168.1.78", "192.168.1.65")
+    assert uplink.public_ranges(network) == ("192.168.1.66-192.168.1.78", "192.168.1.65")
     now = NetworkState(links={"eno1": LinkState("eno1", addresses=(IPv4Interface(HOME[0]),))})
     settings = with_uplink_bridges(inventory.hosts["host1"], now, {})
     assert settings.links["br-public"].addresses == now.links["eno1"].addresses

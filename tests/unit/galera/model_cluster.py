@@ -431,10 +431,10 @@ def _replace_other_domains(cluster: Cluster, patch: pytest.MonkeyPatch) -> None:
         cluster.site[task.host.name].files["/repository"] = ""
         return change(task, "add repository")
 
-    for module in (arbitrator, change_address, health_endpoint, install):
+    for module in (arbitrator, health_endpoint, install):
         patch.setattr(module, "firewall", firewall)
-    patch.setattr(change_address, "haproxy", haproxy)
-    patch.setattr(change_address, "links", links)
+    patch.setattr(change_address, "configure_haproxy", haproxy)
+    patch.setattr(change_address, "apply_links", links)
     patch.setattr(repository, "repository", add_repository)
 
 

@@ -48,8 +48,8 @@ from nornir_stack.tasks.galera.list_backups import age_problems, describe_backup
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
+from nornir_stack.tasks.storage.backups.between_hosts import COMMON_NAME, new_tls_identity, socat_receive, socat_send
 from nornir_stack.tasks.storage.backups.expiry import parse_age
-from nornir_stack.tasks.system.files.between_hosts import COMMON_NAME, new_tls_identity, socat_receive, socat_send
 from tests.unit.fleets import fleet
 from tests.unit.galera.shorthand import cluster, uuid
 

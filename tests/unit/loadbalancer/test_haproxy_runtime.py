@@ -17,13 +17,7 @@ from nornir_stack.tasks.galera.listener_probe import (
     probe_problems,
 )
 from nornir_stack.tasks.galera.settings import User
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import (
-    BackendState,
-    HaproxyState,
-    backend_problems,
-    haproxy_problems,
-    parse_backends,
-)
+from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState, backend_problems, parse_backends
 from tests import CASES_DIR
 
 FOLDER = CASES_DIR / "loadbalancer"
@@ -143,7 +137,7 @@ def test_nothing_printed_is_no_server() -> None:
 )
 def test_what_keeps_a_member_from_traffic_is_said(now: HaproxyState, problem: str) -> None:
     """A backend that is not UP, ready and checked is a problem. The text has the reason."""
-    found = haproxy_problems(now)
+    found = now.list_problems()
     assert len(found) == bool(problem)
     assert all(problem in text for text in found)
 

@@ -17,13 +17,7 @@ from nornir_stack.tasks.networking.router.dialects import (
 )
 from nornir_stack.tasks.networking.router.uplink_routes import upstream_routes
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.networking.uplink_settings import (
-    Uplink,
-    UplinkSettings,
-    public_ranges,
-    uplink_problems,
-    with_uplink_bridges,
-)
+from nornir_stack.tasks.networking.uplink_settings import Uplink, UplinkSettings, with_uplink_bridges
 
 OWN = "111.0.0.0/28"
 
@@ -52,8 +46,8 @@ def test_own_ranges() -> None:
         }
     )
     shared = Uplink(mode="bridged", interface="peth0", bridge="br0")
-    assert public_ranges(plan["external"], shared) == ("203.0.113.100-203.0.113.110", "203.0.113.98")
-    assert public_ranges(plan["external"], replace(shared, mode="routed")) == ("203.0.113.0/24",)
+    assert shared.public_ranges(plan["external"]) == ("203.0.113.100-203.0.113.110", "203.0.113.98")
+    assert replace(shared, mode="routed").public_ranges(plan["external"]) == ("203.0.113.0/24",)
 
 
 def host(external: dict[str, Any], **data: Any) -> Host:
@@ -125,17 +119,17 @@ def test_errors_in_uplinks() -> None:
     plan, _ = read_networks({"networks": {**networks(), "data": {"cidr": "172.16.1.0/24"}}})
     uplink = Uplink(mode="routed", interface="eth0", bridge="virbr2")
     external = UplinkSettings(networks={"external": uplink, "data": uplink})
-    assert list(uplink_problems("external", plan, external)) == []
-    assert list(uplink_problems("data", plan, external)) == [
+    assert list(external.list_problems("external", plan)) == []
+    assert list(external.list_problems("data", plan)) == [
         "network 'data' is private. Set 'kind: public' for it, or remove the uplink.",
         "network 'data' has no 'gateway'. virbr2 needs it as its own address.",
         "virbr2 is already the bridge of network 'external'",
     ]
     card = UplinkSettings(networks={"data": replace(uplink, mode="bridged", bridge="br0"), "external": uplink})
-    assert list(uplink_problems("external", plan, card)) == [
+    assert list(card.list_problems("external", plan)) == [
         "eth0 is a port of br0 for network 'data'. It cannot have another uplink."
     ]
-    assert list(uplink_problems("externa", plan, UplinkSettings(networks={"externa": uplink}))) == [
+    assert list(UplinkSettings(networks={"externa": uplink}).list_problems("externa", plan)) == [
         "'externa' is not declared under networks in defaults.yaml. Did you mean 'external'?"
     ]
 

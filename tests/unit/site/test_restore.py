@@ -47,8 +47,8 @@ if TYPE_CHECKING:
     from nornir_stack import Command, Run
     from tests.unit.scripted import Script
 
-STEPS = ("convert_", "deploy_", "ceph_", "restore ", "fetch", "restore_cluster", "forget_old")
-DATA = ("restore ", "unpack", "fetch", "restore_cluster")
+STEPS = ("convert_", "deploy_", "ceph_", "restore ", "fetch", "restore_galera", "forget_old")
+DATA = ("restore ", "unpack", "fetch", "restore_galera")
 
 
 def step(name: str, run: Run, *_: object) -> None:
@@ -60,7 +60,7 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> 
     """Return empty hosts and a store with one backup. The instance runs as soon as its disk is back."""
     cloud = SavedCloud(scripted, monkeypatch, tmp_path)
     module = import_module("nornir_stack.tasks.site.restore")
-    for name in ("deploy_machines", "deploy_storage", "deploy_services", "restore_cluster"):
+    for name in ("deploy_machines", "deploy_storage", "deploy_services", "restore_galera"):
         monkeypatch.setattr(module, name, partial(step, name))
     monkeypatch.setattr(module, "check_site", lambda *_: None)
     monkeypatch.setattr(module, "convert_restored_cloud", partial(step, "convert_restored_cloud"))
@@ -94,7 +94,7 @@ def test_all_data_are_in_place_before_a_service_starts(cloud: SavedCloud) -> Non
         "restore",
         "forget_old_databases",
         "fetch",
-        "restore_cluster",
+        "restore_galera",
         "convert_restored_cloud",
         "deploy_services",
     ]

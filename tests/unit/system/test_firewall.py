@@ -5,9 +5,8 @@ import json
 import pytest
 
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.system.firewalls import firewalld, ufw
-from nornir_stack.tasks.system.firewalls.open_ports import PortStatus, check_other_chains, closed_port_problems, get_port_status
+from nornir_stack.tasks.system.firewalls.open_ports import PortStatus, check_other_chains, get_port_status
 from nornir_stack.tasks.system.firewalls.rules import rule_set
 from nornir_stack.tasks.system.firewalls.state import parse_firewall
 
@@ -66,7 +65,6 @@ def test_every_firewall_must_accept() -> None:
     both = parse_firewall(NO_RULES + f"\n@@nft\n{chain}\n\n@@backend\niptables v1.8.9 (nf_tables)\n\n@@v4\n{table}", DB)
     assert get_port_status(one, DB) == PortStatus(("iptables",), ("3306/tcp from 10.0.0.1",), ())
     assert get_port_status(both, DB) == PortStatus(("nftables", "iptables"), (), ("3306/tcp from 10.0.0.1",))
-    assert closed_port_problems(Survey({"db1": get_port_status(both, DB)})) == ["db1: 3306/tcp from 10.0.0.1 is closed"]
 
 
 def test_the_rules_of_iptables_are_not_read_twice() -> None:

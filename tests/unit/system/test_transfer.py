@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Node, Secret, sh
-from nornir_stack.tasks.system.files.between_hosts import RECEIVE_UNIT, start_receiver, wait_received
-from nornir_stack.tasks.system.systemd.transient_unit import RUN_DIRECTORY
+from nornir_stack.tasks.storage.backups.between_hosts import RECEIVE_UNIT, start_receiver, wait_received
+from nornir_stack.tasks.storage.backups.transient_unit import RUN_DIRECTORY
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, reasons
 from tests.unit.system.models import run_with_stubs

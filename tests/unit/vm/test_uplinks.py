@@ -188,7 +188,7 @@ def test_rules_are_loaded_before_forwarding(tmp_path: Path, monkeypatch: pytest.
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     now = NetworkState(links={name: LinkState(name) for name in ("peth0", "virbr2")}, routes=(route(OWN, "virbr2"),))
     monkeypatch.setattr(import_module("nornir_stack.tasks.vm.deploy_uplinks"), "read_network", lambda _: now)
-    monkeypatch.setattr(import_module("nornir_stack.tasks.vm.deploy_uplinks"), "has_tables", lambda *_: False)
+    monkeypatch.setattr(import_module("nornir_stack.tasks.vm.deploy_uplinks"), "has_nft_tables", lambda *_: False)
     register_connections()
     uplink = {"mode": "routed", "interface": "peth0", "bridge": "virbr2"}
     nr = fleet({"hypervisor": ["h"]}, {"h": {"connection": "local", "uplinks": {"networks": {"external": uplink}}}})

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
-lazy from nornir_stack.tasks.ceph.door import CephState, cluster_problems, cluster_warnings, read_state
+lazy from nornir_stack.tasks.ceph.door import CephState, ceph_state, find_ceph_problems, find_ceph_warnings
 
 _HAS_MONITOR = """\
 set -- /var/lib/ceph/mon/ceph-*
@@ -17,8 +17,8 @@ def ceph_problems(state: CephState | None, context: Context) -> Iterator[HealthP
     if state is None:
         return
     stopped = [f"osd.{number} is {status}. Run ceph.deploy." for number, status in state.own_osds.items() if status != "active"]
-    yield from (HealthProblem("severe", "ceph", text) for text in (*cluster_problems(state), *stopped))
-    yield from (HealthProblem("warning", "ceph", text) for text in cluster_warnings(state))
+    yield from (HealthProblem("severe", "ceph", text) for text in (*find_ceph_problems(state), *stopped))
+    yield from (HealthProblem("warning", "ceph", text) for text in find_ceph_warnings(state))
 
 
 def ceph_gauges(state: CephState | None) -> Iterator[Gauge]:
@@ -32,7 +32,7 @@ CEPH: HealthCheck[CephState | None] = HealthCheck(
     name="ceph",
     script=_HAS_MONITOR,
     parse=lambda _: None,
-    follow_up=lambda node: read_state(node),  # noqa: PLW0108  keeps the import lazy
+    follow_up=lambda node: ceph_state(node.task).value,
     find_problems=ceph_problems,
     gauges=ceph_gauges,
 )

@@ -5,13 +5,13 @@ from dataclasses import replace
 
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.tasks.maintenance.health.trends import DAY
-from nornir_stack.tasks.storage.door import LAST_BACKUP, LastBackup, parse_record
-from nornir_stack.tasks.system.door import RECORD
+from nornir_stack.tasks.storage.door import LAST_BACKUP, LastBackup, parse_backup_record
+from nornir_stack.tasks.system.door import SECRET_RECORD
 from nornir_stack.text import format_days
 
 _MAX_DAYS = 2  # one night without a backup has its own alert, from the job
 _SCRIPT = f"""\
-[ -e {RECORD} ] && [ -e /etc/ceph/ceph.client.glance.keyring ] || exit
+[ -e {SECRET_RECORD} ] && [ -e /etc/ceph/ceph.client.glance.keyring ] || exit
 stat -c %Y {LAST_BACKUP} 2>/dev/null && cat {LAST_BACKUP} || echo 0
 """
 
@@ -21,7 +21,7 @@ def parse_last_backup(text: str) -> LastBackup | None:
     if not text.strip():
         return None
     time, _, record = text.strip().partition("\n")
-    return replace(parse_record(record), time=int(time))
+    return replace(parse_backup_record(record), time=int(time))
 
 
 def cloud_backup_problems(backup: LastBackup | None, context: Context) -> Iterator[HealthProblem]:

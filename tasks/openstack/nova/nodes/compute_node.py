@@ -7,7 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
-from nornir_stack.tasks.ceph.door import derive_key, install_client
+from nornir_stack.tasks.ceph.door import derive_ceph_key, install_ceph_client
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
@@ -112,9 +112,9 @@ def compute_node(task: Task) -> Result[None]:
 def _give_access_to_ceph(node: Node, ceph: CephStorage) -> None:
     """Give Nova its key, and libvirt the keys for disks and for volumes. Without Cinder's, an instance with a volume cannot reboot."""
     node.run_task(packages, present=("python3-rbd", "qemu-block-extra"))
-    install_client(node, "nova")
+    install_ceph_client(node, "nova")
     for user, uuid in ceph.secrets.items():
-        key = derive_key(node.task.nornir.inventory, f"client.{user}")
+        key = derive_ceph_key(node.task.nornir.inventory, f"client.{user}")
         has_key = sh(_HAS_KEY, uuid, stdin=key, label=f"compare the key of {user} in libvirt")
         if not succeeds(node, has_key):
             node.change(sh(_SET_KEY, uuid, user, stdin=key), description=f"give libvirt the key of {user}", idempotent=True)

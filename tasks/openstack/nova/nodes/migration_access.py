@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.topology import COMPUTE, address_of, get_topol
 from nornir_stack.tasks.system.door import (
     has_file,
     packages,
-    render,
+    render_own_file,
     restart_if_stale,
     write_own_file,
     write_private_key,
@@ -58,15 +58,11 @@ def migration_access(task: Task) -> Result[None]:
     files = {
         f"{FOLDER}/known_hosts": f"{_HOST_KEY_ALIAS} {host_key}\n",
         f"{FOLDER}/authorized_keys": f'restrict,from="{",".join(addresses.values())}" {client_key}\n',
-        server_config: _render("sshd_config", values),
-        CLIENT_CONFIG: _render("ssh_config", values),
+        server_config: render_own_file(_TEMPLATES / "sshd_config.j2", values),
+        CLIENT_CONFIG: render_own_file(_TEMPLATES / "ssh_config.j2", values),
     }
     for path, text in files.items():
         write_own_file(node, path, text, mode="0644")
-    write_unit_file(node, UNIT, _render("sshd.service", values))
+    write_unit_file(node, UNIT, render_own_file(_TEMPLATES / "sshd.service.j2", values))
     node.run_task(restart_if_stale, unit=UNIT, files=[server_config, unit_file, f"{FOLDER}/host_key"])
     return node.result()
-
-
-def _render(name: str, values: dict[str, object]) -> str:
-    return render(name, (_TEMPLATES / f"{name}.j2").read_text(), values)

@@ -110,9 +110,8 @@ LOW = ArchivePolicy("low", (PolicyStep(300, 30 * 86400), PolicyStep(3600, 365 * 
 
 
 def test_policies_of_the_api() -> None:
-    """Timespans of the API become seconds. The size of a metric follows from its points and methods."""
+    """Timespans of the API become seconds."""
     assert parse_policy(API) == LOW
-    assert LOW.bytes_per_metric == int((8640 + 8760) * 2 * 8.04)
     assert (parse_timespan("0:00:30"), parse_timespan(300.0)) == (30, 300)
     with pytest.raises(UsageError):
         parse_timespan("a while")

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 from nornir_stack import Node, Secret, read_script, sh
-from nornir_stack.tasks.system.systemd.transient_unit import RUN_DIRECTORY, TLS_FILE, run_transient_unit
+from nornir_stack.tasks.storage.backups.transient_unit import RUN_DIRECTORY, TLS_FILE, run_transient_unit
 from nornir_stack.text import url_host
 from nornir_stack.values import as_address
 
@@ -60,7 +60,7 @@ def new_tls_identity(address: str = "", *, days: int = _VALIDITY_DAYS) -> Secret
     return Secret(literal=(private + certificate.public_bytes(Encoding.PEM)).decode())
 
 
-def socat_send(address: str, tls_file: str) -> tuple[str, ...]:
+def socat_send(address: str, tls_file: str = TLS_FILE) -> tuple[str, ...]:
     """Return the socat command that sends its standard input to `address`."""
     family = "ip6" if _is_ipv6(address) else "ip4"
     options = f"cert={tls_file},cafile={tls_file},verify=1,commonname={COMMON_NAME},pf={family},retry=20,interval=0.5"
