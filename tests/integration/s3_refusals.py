@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import uuid
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import boto3
@@ -15,6 +16,7 @@ from nornir_stack import survey
 from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.swift.s3 import DEFAULT_REGION, find_s3_url, s3_keys
+from tests.integration import s3_promises
 
 if TYPE_CHECKING:
     from nornir.core import Nornir
@@ -35,6 +37,20 @@ def check_s3_refusals(nr: Nornir) -> None:
     _check_object(client, {**bucket, "Key": "a b/ü?retention"})
     _check_usual_work(client, bucket)
     client.delete_bucket(**bucket)
+
+
+def check_s3_promises(nr: Nornir) -> None:
+    """Run each check of s3_promises.py in its own bucket, and then delete the bucket."""
+    client = s3_client(nr)
+    (name,) = CLOUD.resolve(nr.inventory)
+    cloud = get_openstack(nr.inventory.hosts[name], nr.config)
+
+    def swift(method: str, path: str, headers: dict[str, str] | None) -> int:
+        options = {"headers": dict(headers or {}), "authenticated": headers is not None, "raise_exc": False}
+        return cloud.read(lambda c: c.session.request(f"{c.object_store.get_endpoint()}/{path}", method, **options).status_code)
+
+    for check in (*s3_promises.CHECKS, partial(s3_promises.a_private_bucket_has_private_parts, swift=swift)):
+        s3_promises.run_in_bucket(client, check)
 
 
 def s3_client(nr: Nornir) -> Any:

@@ -33,7 +33,7 @@ from nornir_stack.tasks.openstack.nova.create_instances import deploy_instances,
 from nornir_stack.tasks.openstack.nova.undeclared_instances import delete_instances
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
-from nornir_stack.tasks.openstack.swift.proxy_config import S3_FILTER
+from nornir_stack.tasks.openstack.swift.proxy_config import S3_FILTER, S3_PACKAGE, S3_REPAIRS
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.site import deploy_cloud
 from tests import ROOT
@@ -60,7 +60,7 @@ from tests.integration.cloud_site import (
     standing,
 )
 from tests.integration.conda_forge import install_from_conda_forge
-from tests.integration.s3_refusals import check_s3_refusals
+from tests.integration.s3_refusals import check_s3_promises, check_s3_refusals
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -520,15 +520,17 @@ def one(nr: Nornir, **words: Any) -> str:
 
 
 def test_s3_refuses_what_swift_would_ignore(up: Report, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A deployment adds the filter to a proxy that has S3 without it, as release 0.1.0 left it."""
+    """A deployment adds the filters to a proxy that has S3 without them, as release 0.1.0 left it."""
     resolve_names(lab, monkeypatch)
     users = site(lab, EXTERNAL, interface="public")
     check_s3_refusals(users)
     for node in ROLES["storage"]:
-        enter(lab, node, f"sed -i '/^pipeline/s/ {S3_FILTER}//' {PROXY_CONF}; rm /usr/lib/python3/dist-packages/{S3_FILTER}.py")
+        enter(lab, node, f"sed -i -E '/^pipeline/s/ ({S3_FILTER}|{S3_REPAIRS})//g' {PROXY_CONF}")
+        enter(lab, node, f"rm -r /usr/lib/python3/dist-packages/{S3_PACKAGE}")
         enter(lab, node, "systemctl restart swift-proxy")
     well(deploy().run(site(lab, EXTERNAL)))
     check_s3_refusals(users)
+    check_s3_promises(users)
     assert well(deploy_s3().run(users)).changed == ()
 
 

@@ -177,6 +177,10 @@ dangerous:
     danger: Plans the restart of the proxies.
     tests:
       - tests/unit/openstack/swift/test_proxy_guards.py
+  tasks/openstack/swift/s3_repairs.py:
+    danger: Keeps S3 from deleting or overwriting the parts and versions that an object needs.
+    tests:
+      - tests/unit/openstack/swift/test_s3_repairs.py
   tasks/openstack/swift/rings.py:
     danger: Creates rings. With a wrong ring, Swift moves objects to wrong devices.
     tests:

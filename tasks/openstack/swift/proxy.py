@@ -19,7 +19,7 @@ PROXY_CONF = "/etc/swift/proxy-server.conf"
 GROUP = ":swift"  # of the files with secrets. In Debian's package they belong to root, and all users can read them
 UNITS = ("swift-proxy.service", "openstack-swift-proxy.service")  # Debian, RDO
 _READ_STATE = read_script("read_proxy_state.sh")
-_S3_FILTER = Path(__file__).with_name("s3_filter.py")
+_S3_FILTERS = (Path(__file__).with_name("s3_filter.py"), Path(__file__).with_name("s3_repairs.py"))
 _FIND_MODULES = "/usr/bin/python3 -IBc 'import pathlib, swift; print(pathlib.Path(swift.__file__).parents[1])'"
 _DEFAULT_PORT = "8080"
 
@@ -90,14 +90,17 @@ def proxy_s3(task: Task, *, keystone: str) -> Result[None]:
 
 
 def write_proxy_config(node: Node, text: str) -> list[str]:
-    """Write the proxy's file. With S3, add the filter that refuses what Swift does not implement. Return the files of the proxy."""
+    """Write the proxy's file. With S3, add the filters that refuse or correct what Swift gets wrong. Return the files of the proxy."""
     files = [PROXY_CONF]
     if "s3api" in proxy_config.get_pipeline(text):
-        folder = observe(node, sh(_FIND_MODULES, label="find Swift's modules")).text
-        module = f"{folder}/{proxy_config.S3_FILTER}.py"
+        modules = observe(node, sh(_FIND_MODULES, label="find Swift's modules")).text
+        package = f"{modules}/{proxy_config.S3_PACKAGE}"
         # First, because the proxy does not start without a filter of its pipeline.
-        write_own_file(node, module, _S3_FILTER.read_text(encoding="utf-8"), mode="0644")
-        files.append(module)
+        node.make_directory(package, mode="0755")
+        for source in _S3_FILTERS:
+            module = f"{package}/{source.name}"
+            write_own_file(node, module, source.read_text(encoding="utf-8"), mode="0644")
+            files.append(module)
     write_own_file(node, PROXY_CONF, proxy_config.with_s3_filter(text), owner=GROUP)
     return files
 

@@ -32,7 +32,9 @@ _FILTERS = (*_AUTHENTICATION, "s3api", "s3token", "swift3")
 # Entry points and modules that have another name than Swift's manual gives to the filter.
 _PROGRAMS = {"auth_token": "authtoken", "s3_token": "s3token"}
 _KEYSTONE_PORT = 5000
-S3_FILTER = "nornir_stack_s3"  # the name of s3_filter.py on a host, and in the pipeline
+S3_PACKAGE = "nornir_stack_swift"  # has s3_filter.py and s3_repairs.py on a host
+S3_FILTER, S3_REPAIRS = "nornir_stack_s3", "nornir_stack_repairs"  # their names in the pipeline
+_MAX_PARTS = "10000"  # as in S3. With Swift's 1000, the parts of 8 MiB that most clients send limit an object to 8 GiB
 Sections = dict[str, dict[str, tuple[str, ...]]]
 
 
@@ -160,6 +162,10 @@ def with_defaults(text: str, address: str, workers: int | None) -> str:
     if "versioned_writes" in get_pipeline(text):
         # Otherwise Swift accepts the headers that turn on versions, and still overwrites objects.
         wanted["filter:versioned_writes"] = {"allow_versioned_writes": ("true",), "allow_object_versioning": ("true",)}
+    sections = ini.parse_ini(text, dialect="paste")
+    for section, option in (("filter:s3api", "max_upload_part_num"), ("filter:slo", "max_manifest_segments")):
+        if section in sections and option not in sections[section]:
+            wanted[section] = {option: (_MAX_PARTS,)}
     return _edited(text, wanted)
 
 
@@ -188,15 +194,22 @@ def with_s3(text: str, login: KeystoneLogin) -> str:
 
 
 def with_s3_filter(text: str) -> str:
-    """Return the file with our filter before those of S3 and authentication. Without S3, the file stays as it is."""
-    filters = [name for name in get_pipeline(text) if name != S3_FILTER]
+    """Return the file with our filters around those of S3 and authentication. Without S3, the file stays as it is."""
+    filters = [name for name in get_pipeline(text) if name not in {S3_FILTER, S3_REPAIRS}]
     if "s3api" not in filters:
         return text
-    first = next(index for index, name in enumerate(filters) if name in _FILTERS)
-    filters.insert(first, S3_FILTER)
+    places = [index for index, name in enumerate(filters) if name in _FILTERS]
+    filters.insert(places[-1] + 1, S3_REPAIRS)
+    filters.insert(places[0], S3_FILTER)
     grants = get_filter(text, "s3api").get("s3_acl")
-    options = {"paste.filter_factory": (f"{S3_FILTER}:filter_factory",), "s3_acl": (grants,) if grants else ()}
-    return _with_pipeline(_edited(text, {f"filter:{S3_FILTER}": options}), filters)
+    wanted: Sections = {
+        f"filter:{S3_FILTER}": {
+            "paste.filter_factory": (f"{S3_PACKAGE}.s3_filter:filter_factory",),
+            "s3_acl": (grants,) if grants else (),
+        },
+        f"filter:{S3_REPAIRS}": {"paste.filter_factory": (f"{S3_PACKAGE}.s3_repairs:filter_factory",)},
+    }
+    return _with_pipeline(_edited(text, wanted), filters)
 
 
 def keystone_pipeline(filters: Sequence[str]) -> tuple[str, ...]:

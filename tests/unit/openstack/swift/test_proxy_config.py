@@ -11,10 +11,12 @@ from nornir_stack.tasks.openstack.swift.proxy_config import (
     KeystoneLogin,
     get_filter,
     get_pipeline,
+    get_section,
     keystone_pipeline,
     keystone_urls,
     parse_login,
     s3_pipeline,
+    with_defaults,
     with_keystone,
     with_s3,
     without_section,
@@ -263,3 +265,10 @@ def test_any_pipeline_gets_the_working_order(front: list[str], who: list[str], b
 def test_every_wrong_order_is_corrected(order: tuple[str, ...]) -> None:
     """All 24 orders of the four filters are corrected."""
     assert s3_pipeline(("cache", *order, "slo", "proxy-server"))[1:5] == ("authtoken", "s3api", "s3token", "keystoneauth")
+
+
+def test_an_upload_has_as_many_parts_as_in_s3_unless_the_operator_chose() -> None:
+    text = "[pipeline:main]\npipeline = proxy-server\n[filter:s3api]\nuse = a\n[filter:slo]\nmax_manifest_segments = 20000\n"
+    text = with_defaults(text, "127.0.0.1", None)
+    assert get_section(text, "filter:s3api")["max_upload_part_num"] == "10000"
+    assert get_section(text, "filter:slo")["max_manifest_segments"] == "20000"

@@ -34,7 +34,8 @@ admin_password = proxy-word
 use = egg:swift#keystoneauth
 """
 FIRST, SECOND = ([f"{name}: write {PROXY_CONF}", f"{name}: systemctl restart -- {UNIT}"] for name in ("st1", "st2"))
-FILTER = "/usr/lib/python3/dist-packages/nornir_stack_s3.py"
+PACKAGE = "/usr/lib/python3/dist-packages/nornir_stack_swift"
+FILTERS = [f"{PACKAGE}/s3_filter.py", f"{PACKAGE}/s3_repairs.py"]
 CHAINS = pytest.mark.parametrize("chain", [fix_endpoint, deploy_s3])
 
 
@@ -81,9 +82,14 @@ def test_s3_keys_are_created_once(cloud: Cloud) -> None:
     assert "There are no S3 keys" in cloud.site.refusal(bind(check_s3), on=hosts("cloud1"))
     assert cloud.site.run(deploy_s3()).ok
     keys = "cloud1: create S3 keys for the own user in the own project"
-    assert plain_changes(cloud.site) == [f"st1: write {FILTER}", *FIRST, f"st2: write {FILTER}", *SECOND, keys]
-    assert "cache nornir_stack_s3 authtoken s3api " in cloud.site["st1"].files[PROXY_CONF]
-    assert "def filter_factory" in cloud.site["st1"].files[FILTER]
+    first, second = ([f"{name}: write {path}" for path in FILTERS] for name in ("st1", "st2"))
+    changes = [change for change in plain_changes(cloud.site) if not change.endswith(PACKAGE)]
+    assert changes == [*first, *FIRST, *second, *SECOND, keys]
+    assert (
+        "cache nornir_stack_s3 authtoken s3api s3token keystoneauth nornir_stack_repairs "
+        in cloud.site["st1"].files[PROXY_CONF]
+    )
+    assert all("def filter_factory" in cloud.site["st1"].files[path] for path in FILTERS)
     assert cloud.site.run(deploy_s3()).changed == ()
 
 
