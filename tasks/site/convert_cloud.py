@@ -94,7 +94,9 @@ def _convert(run: Run, old: OldCloud, timeout: float) -> None:
     run.stage("stop the APIs", [steps.stop_servers], CLOUD_HOSTS)
     if old.has_local_database:
         run.stage("MariaDB to Galera", [steps.bootstrap_galera], CONTROLLER)
-    run.stage("clusters", [steps.remove_old_site, steps.empty_rabbitmq, steps.cluster_ovn], CONTROLLER)
+    run.stage("Apache and RabbitMQ", [steps.remove_old_site, steps.empty_rabbitmq], CONTROLLER)
+    if old.has_ovn:
+        run.stage("OVN", [steps.cluster_ovn], CONTROLLER)
     run.stage("HAProxy", [trust_authority, api_proxy], CONTROLLER)  # from now on, the deployment accepts the controller
     if old.has_local_database:
         run.include(deploy_galera())

@@ -8,7 +8,7 @@ from nornir_stack.tasks.galera.setup.certificates import is_managed, write_certi
 from nornir_stack.tasks.galera.setup.install import install_packages, write_config
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, write_member_certificates
 from nornir_stack.tasks.openstack.proxies.https import SITE, read_site_names
-from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, Topology, get_topology
+from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
 from nornir_stack.tasks.site.conversion.old_cloud import MARIADB_CONF, SAVE
 from nornir_stack.tasks.site.conversion.proposal import DATADIR
 from nornir_stack.tasks.system.keys.certificate_authority import new_authority
@@ -87,18 +87,11 @@ def empty_rabbitmq(task: Task) -> Result[None]:
     return node.result()
 
 
-def has_ovn(topology: Topology) -> bool:
-    """Tell whether the controller has OVN's databases."""
-    return topology.runs_instances and topology.network_driver == "ovn"
-
-
 def cluster_ovn(task: Task) -> Result[None]:
     """Restart OVN's databases as clusters of one. ovn-ctl keeps their rows, and the chassis keep their flows meanwhile."""
     node = Node(task)
-    topology = get_topology(task.nornir.inventory)
-    if has_ovn(topology):
-        old_listeners = ("ptcp:6641:127.0.0.1", "ptcp:6642:127.0.0.1", f"pssl:6642:{topology.address}")
-        write_member_certificates(node)
-        bootstrap_ovn(task)
-        node.change(sh(CLOSE_OVN, *old_listeners), description="remove the old listeners of OVN", idempotent=True)
+    old_listeners = ("ptcp:6641:127.0.0.1", "ptcp:6642:127.0.0.1", f"pssl:6642:{get_topology(task.nornir.inventory).address}")
+    write_member_certificates(node)
+    bootstrap_ovn(task)
+    node.change(sh(CLOSE_OVN, *old_listeners), description="remove the old listeners of OVN", idempotent=True)
     return node.result()

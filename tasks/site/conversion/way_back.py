@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.services.topology_values import database_user
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.conversion.old_cloud import SAVE, OldCloud
 from nornir_stack.tasks.site.conversion.proposal import DATADIR
-from nornir_stack.tasks.site.conversion.steps import CLOSE_OVN, act_on_saved_units, has_ovn, list_servers, stop_servers
+from nornir_stack.tasks.site.conversion.steps import CLOSE_OVN, act_on_saved_units, list_servers, stop_servers
 from nornir_stack.tasks.system.firewalls.open_ports import firewall
 
 ARCHIVE = "/var/backups/nornir-stack-conversion"
@@ -85,7 +85,7 @@ def _start_single_servers(node: Node, old: OldCloud) -> None:
     inventory = node.task.nornir.inventory
     topology = get_topology(inventory)
     act_on_saved_units(node, "start", ["mariadb.service", "rabbitmq-server.service", "ovn-central.service"])
-    if old.has_ovn and has_ovn(topology):
+    if old.has_ovn:
         script = sh(CLOSE_OVN, "pssl:6641", "pssl:6642", "pssl:16642")
         node.change(script, description="remove the new listeners of OVN", idempotent=True)
         listen(node, "ovn-nbctl", "connection", "ptcp:6641:127.0.0.1")

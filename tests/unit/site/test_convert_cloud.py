@@ -201,6 +201,7 @@ def test_the_save_is_first_and_ends_after_the_check(old_cloud):
         "c1: save /etc and the databases",
         "c1: stop the APIs",
         "galera_new_cluster",
+        "old listeners of OVN",
         "deploy_galera",
         "deploy_openstack",
         "deploy_s3",
