@@ -58,16 +58,16 @@ def parse_ini(text: str, *, dialect: Dialect = "oslo") -> dict[str, dict[str, tu
     found: dict[str, dict[str, tuple[str, ...]]] = {}
     scan = _scan_text(text, dialect)
     for name, _ in scan.headers:
-        found.setdefault(_section_id(name, dialect), {})
+        found.setdefault(section_id(name, dialect), {})
     for entry in scan.entries:
-        keys = found.setdefault(_section_id(entry.section, dialect), {})
+        keys = found.setdefault(section_id(entry.section, dialect), {})
         keys[entry.key] = (*keys.get(entry.key, ()), entry.value)
     return found
 
 
 def get_values(text: str, section: str, key: str, *, dialect: Dialect = "oslo") -> tuple[str, ...]:
     """Return all values of a key, without interpolation."""
-    return parse_ini(text, dialect=dialect).get(_section_id(section, dialect), {}).get(key, ())
+    return parse_ini(text, dialect=dialect).get(section_id(section, dialect), {}).get(key, ())
 
 
 def get_value(text: str, section: str, key: str, default: str = "", *, dialect: Dialect = "oslo") -> str:
@@ -111,7 +111,7 @@ def edit_ini(text: str, wanted: Mapping[str, Mapping[str, Sequence[str]]], *, di
     for section, keys in wanted.items():
         for key, several in keys.items():
             _check_names_and_values(section, key, several, dialect)
-        present = now.setdefault(_section_id(section, dialect), {})
+        present = now.setdefault(section_id(section, dialect), {})
         changes = {key: tuple(several) for key, several in keys.items() if present.get(key, ()) != tuple(several)}
         if changes:
             lines = _edit_section(lines, dialect, section, changes)
@@ -128,7 +128,7 @@ def _check_only_wanted_changed(
     """Check that no other key changed. A new line before an indented one would take that as its own continuation."""
     for section, keys in wanted.items():
         for key, several in keys.items():
-            before.setdefault(_section_id(section, dialect), {})[key] = tuple(several)
+            before.setdefault(section_id(section, dialect), {})[key] = tuple(several)
     there, here = ({(s, k): v for s, keys in one.items() for k, v in keys.items() if v} for one in (before, after))
     if there != here:
         odd = sorted(f"[{s}] {k}" for s, k in {*there, *here} if there.get((s, k)) != here.get((s, k)))
@@ -142,7 +142,7 @@ def _split_lines(text: str) -> list[str]:
     return _LINE.findall(text)
 
 
-def _section_id(section: str, dialect: Dialect) -> str:
+def section_id(section: str, dialect: Dialect) -> str:
     return section if dialect == "paste" or section == "DEFAULT" else section.lower()
 
 
@@ -273,8 +273,8 @@ def _edit_section(lines: list[str], dialect: Dialect, section: str, changes: Map
 
 def _set_values(lines: list[str], dialect: Dialect, section: str, key: str, wanted: tuple[str, ...]) -> list[str]:
     scan = _scan(lines, dialect)
-    same = _section_id(section, dialect)
-    found = [entry for entry in scan.entries if entry.key == key and _section_id(entry.section, dialect) == same]
+    same = section_id(section, dialect)
+    found = [entry for entry in scan.entries if entry.key == key and section_id(entry.section, dialect) == same]
     if tuple(entry.value for entry in found) == wanted:
         return lines
     kept = found[-len(wanted) :] if wanted else []
@@ -318,9 +318,9 @@ def _terminate_line(lines: list[str], at: int, end: str) -> None:
 def _section_spans(scan: _Scan, section: str) -> list[tuple[int, int]]:
     """Return the lines of every section with this name: the first after the header, and the line after the last."""
     ends = [at for _, at in scan.headers[1:]] + [len(scan.lines)]
-    same = _section_id(section, scan.dialect)
+    same = section_id(section, scan.dialect)
     return [
-        (at + 1, end) for (name, at), end in zip(scan.headers, ends, strict=False) if _section_id(name, scan.dialect) == same
+        (at + 1, end) for (name, at), end in zip(scan.headers, ends, strict=False) if section_id(name, scan.dialect) == same
     ]
 
 

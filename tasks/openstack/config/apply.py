@@ -20,9 +20,9 @@ from nornir_stack import (
     settings_of,
     sh,
 )
-from nornir_stack.remote_files.ini import edit_ini, get_values, syntax_problems
-from nornir_stack.secret import trace_secrets
+from nornir_stack.remote_files.ini import get_values, syntax_problems
 from nornir_stack.settings import raw_settings
+from nornir_stack.tasks.openstack.config.declared import declared_options, require_as_declared, with_declared, with_options
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings, Sections
 from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.services.registry import RunningUnit, all_units, dialect_of, units_reading, units_to_restart
@@ -54,7 +54,8 @@ def edit_file(
         restart: Restart the running services that read the file, each once.
 
     Raises:
-        RefusedError: The file does not exist, its service could not read it, or another file overrides a value.
+        RefusedError: The file does not exist, its service could not read it, or another file overrides a value. Or the
+            inventory declares another value.
         UsageError: The service could not read a value.
     """
     return apply_files(task, files={path: values}, restart=restart)
@@ -68,6 +69,8 @@ def host_files(task: Task, *, restart: bool = True) -> Result[AppliedConfig]:
 def apply_files(task: Task, *, files: Mapping[str, Sections], restart: bool = True) -> Result[AppliedConfig]:
     """Edit several files. If one of them is refused, none is written. Each service restarts once."""
     node = Node(task)
+    for path, sections in files.items():
+        require_as_declared(task.host, path, sections)
     family = get_family(node).name
     units = dict.fromkeys((*all_units(family), *units_reading(files, family)))
     times, running = read_times(node, list(files), list(units))
@@ -87,6 +90,7 @@ def edit_config(
 ) -> bool:
     """Set options in one file, without a restart. For other tasks.
 
+    The file also gets the options of `config: files:`, which win.
     A link stays a link. Owner and mode stay too, unless they are given. The diff shows no secrets, neither old nor new ones.
 
     Args:
@@ -98,11 +102,13 @@ def edit_config(
     Raises:
         RefusedError: The file does not exist, its service could not read it, or another file overrides a value.
     """
-    _, new = _read_and_edit(node, path, sections)
+    merged = with_declared(node.host, path, sections)
+    _, new = _read_and_edit(node, path, merged)
     if units := units_reading([path], get_family(node).name):
         _, running = read_times(node, [path], units, ignore_pending=True)
-        _require_effective(node, {path: sections}, running.values(), {path: new, **dict.fromkeys(own_files, "")})
-    return _write_edited(node, path, sections, owner=owner, mode=mode)
+        effective = {section: {option: merged[section][option] for option in options} for section, options in sections.items()}
+        _require_effective(node, {path: effective}, running.values(), {path: new, **dict.fromkeys(own_files, "")})
+    return _write_edited(node, path, merged, owner=owner, mode=mode)
 
 
 def _write_edited(node: Node, path: str, sections: Sections, *, owner: str = "", mode: str = "") -> bool:
@@ -115,7 +121,8 @@ def _require_effective(
 ) -> None:
     """Raise RefusedError if a running unit would take a declared value from a later file. `new` are the edited files."""
     later = {file: read_text(node, file) for file in list_later_files(files, running)}
-    problems = ineffective_values(files, running, {**later, **new})
+    declared = {file: declared_options(node.host, file) for file in later}
+    problems = ineffective_values(files, running, {**later, **new}, declared)
     refuse([f"{node.name}: {problem}" for problem in problems])
 
 
@@ -123,10 +130,9 @@ def _read_and_edit(node: Node, path: str, sections: Sections) -> tuple[str, str]
     old = find_text(node, path)
     if old is None:
         raise RefusedError(f"{node.name}: {path} does not exist. Install its service, or remove the file from the inventory.")
-    dialect = dialect_of(path)
-    if problems := syntax_problems(old, dialect=dialect):
+    if problems := syntax_problems(old, dialect=dialect_of(path)):
         raise RefusedError(f"{node.name}: the service cannot read {path}: {'; '.join(problems)}. Correct the file by hand.")
-    return old, trace_secrets(lambda: edit_ini(old, format_values(old, sections, dialect=dialect), dialect=dialect))
+    return old, with_options(path, old, sections)
 
 
 def list_later_files(files: Collection[str], running: Iterable[RunningUnit]) -> tuple[str, ...]:
@@ -140,17 +146,22 @@ def _files_after(unit: RunningUnit, path: str) -> tuple[str, ...]:
 
 
 def ineffective_values(
-    files: Mapping[str, Sections], running: Iterable[RunningUnit], texts: Mapping[str, str]
+    files: Mapping[str, Sections],
+    running: Iterable[RunningUnit],
+    texts: Mapping[str, str],
+    declared: Mapping[str, Sections] | None = None,
 ) -> tuple[str, ...]:
     """Return a problem for each declared option that a running unit would read differently from a later file.
 
     If the later file is declared with this option too, the operator wants another value there.
 
     Args:
-        files: The declared options.
+        files: The options to write.
         running: The units that may read these files.
-        texts: The content of all files that the units read after a declared one.
+        texts: The content of all files that the units read after one of these.
+        declared: The options that the inventory declares for those other files.
     """
+    intended = {**(declared or {}), **files}
     problems = [
         f"{unit.unit} reads {file} after {path}, and takes [{section}] {option} from there. Declare this option for {file} too,"
         " or remove it there."
@@ -161,7 +172,7 @@ def ineffective_values(
         # Lists are options with several values (MultiOpt). oslo.config adds up the values of all files.
         if not isinstance(value, tuple | list)
         for file in _deciding_file(unit, path, section, option, texts)
-        if option not in files.get(file, {}).get(section, {})
+        if option not in intended.get(file, {}).get(section, {})
         and format_values(texts[file], {section: {option: value}}, dialect="oslo")[section][option][-1:]
         != get_values(texts[file], section, option)[-1:]
     ]

@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 
 from nornir_stack import Secret, UsageError
-from nornir_stack.remote_files.ini import Dialect, get_values, parse_ini
+from nornir_stack.remote_files.ini import Dialect, get_values, parse_ini, section_id
 from nornir_stack.tasks.openstack.config.settings import Sections
 from nornir_stack.tasks.openstack.settings import Value
 
@@ -33,8 +33,7 @@ def format_values(text: str, sections: Sections, *, dialect: Dialect) -> dict[st
 def _current_values(
     current: Mapping[str, Mapping[str, tuple[str, ...]]], section: str, option: str, dialect: Dialect
 ) -> tuple[str, ...]:
-    name = section if dialect == "paste" or section == "DEFAULT" else section.lower()
-    return current.get(name, {}).get(option, ())
+    return current.get(section_id(section, dialect), {}).get(option, ())
 
 
 def _format_value(value: Value, current: tuple[str, ...], dialect: Dialect) -> tuple[str, ...]:

@@ -23,11 +23,11 @@ from nornir_stack import (
     chain,
     parses_arguments,
 )
-from nornir_stack.remote_files.ini import edit_ini, get_values
-from nornir_stack.secret import trace_secrets
+from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.declared import with_declared, with_options
 from nornir_stack.tasks.openstack.config.settings import Sections
-from nornir_stack.tasks.openstack.config.values import format_values, interpolate
+from nornir_stack.tasks.openstack.config.values import interpolate
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.keystone.directory import require_directory
 from nornir_stack.tasks.openstack.keystone.login_form import ask_for_domain
@@ -122,7 +122,7 @@ def ldap_domain(task: Task, *, domain: str) -> Result[str]:
     if not node.gate.pending:
         node.make_directory(folder, mode="0750", owner=_OWNER)
     old = read_text(node, path)
-    new = trace_secrets(lambda: edit_ini(old, format_values(old, domain_options(wanted), dialect="oslo"), dialect="oslo"))
+    new = with_options(path, old, with_declared(task.host, path, domain_options(wanted)))
     write_own_file(node, path, new, mode=_MODE, owner=_OWNER)
     identity: dict[str, Value] = {"domain_specific_drivers_enabled": True}
     if not get_values(conf, "identity", "cache_time"):

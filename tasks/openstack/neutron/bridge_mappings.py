@@ -7,6 +7,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, parses_arguments, settings_of
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.declared import require_as_declared, with_declared_text
 from nornir_stack.tasks.openstack.existing.network_driver import require_node_driver
 from nornir_stack.tasks.openstack.neutron.ovn import read_external_ids, set_external_ids
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, OVS_AGENT
@@ -62,7 +63,11 @@ def plan_bridge_mappings(node: Node, mappings: Mapping[str, str]) -> tuple[str, 
     path = find_agent_ini(node)
     # If the file is missing in a dry run, a package may bring it: the second read then reports "unknown".
     text = find_text(node, path) or node.read_file(path)
-    return path, merge_bridge_mappings(text, path, mappings)
+    if text is not None:
+        text = with_declared_text(node.host, path, text)
+    value = merge_bridge_mappings(text, path, mappings)
+    require_as_declared(node.host, path, {"ovs": {"bridge_mappings": value}})
+    return path, value
 
 
 def plan_ovn_mappings(node: Node, mappings: Mapping[str, str]) -> str:

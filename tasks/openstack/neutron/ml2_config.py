@@ -7,6 +7,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.declared import require_as_declared, with_declared_text
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
@@ -49,7 +50,8 @@ def allow_provider_networks(node: Node) -> None:
         raise RefusedError(f"{node.name}: {ML2_CONF} does not exist. Run neutron.ml2_config on the host of Neutron's server.")
     inventory = node.task.nornir.inventory
     neutron = cloud_settings(inventory, NeutronSettings)
-    changes = ml2_changes(text, neutron.provider_networks.values())
+    changes = ml2_changes(with_declared_text(node.host, ML2_CONF, text), neutron.provider_networks.values())
+    require_as_declared(node.host, ML2_CONF, changes)
     if controller_settings(inventory).network_driver == "ovn":
         changes["ovn"] = {"dns_servers": ",".join(neutron.name_servers)}
     edit_config(node, ML2_CONF, changes)

@@ -12,6 +12,7 @@ from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.networking.door import open_vswitch, ovs_bridge
 from nornir_stack.tasks.openstack.api.lookups import find_provider_network
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.declared import require_as_declared
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.existing.network_driver import require_node_driver
@@ -67,7 +68,9 @@ def bridges(task: Task) -> Result[None]:
     write_unit_file(node, _LINK_UP_UNIT, link_up_unit(nics))
     node.run_task(service, unit=_LINK_UP_UNIT, state="started", enabled=True)
     if options := single_network_options(read_text(node, L3_INI)):
-        edit_config(node, L3_INI, {"DEFAULT": dict.fromkeys(options, "")})
+        any_network = {"DEFAULT": dict.fromkeys(options, "")}
+        require_as_declared(task.host, L3_INI, any_network)
+        edit_config(node, L3_INI, any_network)
     if not node.gate.pending and service_status(task, unit=L3_UNIT).value.running:
         node.run_task(restart_if_stale, unit=L3_UNIT, files=[L3_INI])
     return node.result()

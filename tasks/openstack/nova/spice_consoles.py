@@ -21,6 +21,7 @@ from nornir_stack import (
 )
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.config.apply import apply_files
+from nornir_stack.tasks.openstack.config.declared import with_declared
 from nornir_stack.tasks.openstack.existing.shape import require_virtual_ips
 from nornir_stack.tasks.openstack.nova.console.console_check import (
     NOVA_CONF,
@@ -82,7 +83,7 @@ def console_config(task: Task) -> Result[None]:
         check_controller(task)
         firewall(task, purpose="console", ports=[f"{parse_base_url(proxy.url).port}/tcp"], sources=["0.0.0.0/0"])
         sections = merge_sections(sections, proxy_tls(proxy))
-    apply_files(task, files={NOVA_CONF: sections})
+    apply_files(task, files={NOVA_CONF: with_declared(task.host, NOVA_CONF, sections)})
     return node.result()
 
 

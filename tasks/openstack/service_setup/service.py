@@ -4,6 +4,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, UsageError
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.config.declared import with_declared, with_options
 from nornir_stack.tasks.openstack.config.defaults import with_defaults
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
@@ -18,7 +19,7 @@ from nornir_stack.tasks.openstack.service_setup.standby import follow_virtual_ip
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
-from nornir_stack.tasks.system.door import one_uptime_check, packages, restart_if_stale, write_own_file
+from nornir_stack.tasks.system.door import one_uptime_check, packages, read_text, restart_if_stale, write_own_file
 from nornir_stack.text import did_you_mean
 
 
@@ -42,14 +43,14 @@ def deploy_service(task: Task, *, service: str) -> Result[None]:
         require_server_driver(node, topology.network_driver)
     # With the options of its package, a service fails again and again. This keeps the host busy, and delays its restart.
     packages(task, present=(*wanted.packages, *wanted.driver_packages(topology)), no_start=True)
+    for path, content in wanted.own_files.items():  # first, because options may name them
+        node.make_directory(path.rpartition("/")[0])
+        write_own_file(node, path, content)
     configuration = with_defaults(node, with_host_name(node, wanted.configuration(topology)), wanted.defaults)
     for path, sections in configuration.items():
         edit_config(node, path, sections, own_files=wanted.own_files)
     if service == "neutron" and node.gate.changes:  # the server starts anyway, and a later restart can take a minute
         allow_provider_networks(node)
-    for path, content in wanted.own_files.items():
-        node.make_directory(path.rpartition("/")[0])
-        write_own_file(node, path, content)
     _size_uwsgi(node, topology, wanted)
     migrate(node, topology, wanted)
     if service in PREPARE:
@@ -70,4 +71,5 @@ def _size_uwsgi(node: Node, topology: Topology, service: Service) -> None:
     if topology.workers or service.threads == 1:
         processes = {"processes": str(topology.workers)} if topology.workers else {}
         for path in service.uwsgi:
-            node.edit_ini(path, "uwsgi", {**processes, "threads": str(service.threads)}, ignore_pending=True)
+            sections = with_declared(node.host, path, {"uwsgi": {**processes, "threads": str(service.threads)}})
+            write_own_file(node, path, with_options(path, read_text(node, path), sections))

@@ -10,6 +10,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Secret, read_script, settings_of, sh
 from nornir_stack.remote_files.ini import syntax_problems
 from nornir_stack.tasks.openstack.api.http_probe import probe_service
+from nornir_stack.tasks.openstack.config.declared import require_as_declared, with_declared_text
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import probe_url
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
@@ -91,6 +92,9 @@ def proxy_s3(task: Task, *, keystone: str) -> Result[None]:
 
 def write_proxy_config(node: Node, text: str) -> list[str]:
     """Write the proxy's file. With S3, add the filters that refuse or correct what Swift gets wrong. Return the files of the proxy."""
+    pipeline = proxy_config.get_section(proxy_config.with_s3_filter(text), proxy_config.PIPELINE)["pipeline"]
+    require_as_declared(node.host, PROXY_CONF, {proxy_config.PIPELINE: {"pipeline": pipeline}})
+    text = with_declared_text(node.host, PROXY_CONF, text)
     files = [PROXY_CONF]
     if "s3api" in proxy_config.get_pipeline(text):
         modules = observe(node, sh(_FIND_MODULES, label="find Swift's modules")).text
