@@ -29,6 +29,7 @@ _RESERVED = (
     (("/etc/octavia/*",), ("certificates", "health_manager"), ("*_passphrase", "heartbeat_key")),
     (("/etc/octavia/octavia.conf.d/nornir-stack.conf",), ("*",), ("*",)),  # it is written as a whole
     (("/etc/swift/proxy-server.conf",), ("pipeline:main",), ("pipeline",)),
+    (("/etc/swift/proxy-server.conf",), ("filter:nornir_stack_*",), ("*",)),
     (("/etc/swift/swift.conf",), ("swift-hash",), ("*",)),
     (("/etc/ceph/ceph.conf",), ("global", "mon.*", "mgr.*", "osd"), ("fsid", "mon_host", "public_addr", "cluster_addr")),
 )

@@ -27,6 +27,7 @@ from nornir_stack.tasks.openstack.services.service import (
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 from nornir_stack.tasks.openstack.settings import CinderSettings
 
+_API = CatalogEntry("volumev3", "https://{}:8776/v3/%(project_id)s")
 CINDER_CONF = "/etc/cinder/cinder.conf"
 VOLUME_PACKAGES = ("cinder-volume", "lvm2", "tgt")
 BACKEND = "lvm"
@@ -63,12 +64,7 @@ def _common(topology: TopologyValues, address: str) -> dict[str, Section]:
             "glance_ca_certificates_file": AUTHORITY,
         },
         "database": {"connection": topology.database_url("cinder")},
-        # Only a service may detach a volume from an instance (CVE-2023-2088).
-        "keystone_authtoken": {
-            **authtoken(topology, "cinder"),
-            "service_token_roles": "service",
-            "service_token_roles_required": True,
-        },
+        "keystone_authtoken": authtoken(topology, "cinder", _API),
         "service_user": {**keystone_login(topology, "cinder"), "send_service_user_token": True, "region_name": None},
         "nova": {**keystone_login(topology, "cinder"), "interface": "internal", "timeout": _NOVA_SECONDS},
         **BEHIND_PROXY,
@@ -157,7 +153,7 @@ CINDER = Service(
     defaults={CINDER_CONF: {"DEFAULT": {"glance_core_properties": _CORE_PROPERTIES}}},
     uwsgi=("/etc/cinder/cinder-api-uwsgi.ini",),
     threads=ONE_THREAD,
-    catalog_entry=CatalogEntry("volumev3", "https://{}:8776/v3/%(project_id)s"),
+    catalog_entry=_API,
     ports=_ports,
     private_files=("cinder.conf", "api-paste.ini", "rootwrap.conf"),
     databases=(Database("cinder", "cinder/db/migrations/versions"),),

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from nornir_stack.tasks.openstack.services.service import Section
+from nornir_stack.tasks.openstack.services.service import CatalogEntry, Section
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 from nornir_stack.tasks.openstack.settings import Value
 
@@ -39,10 +39,21 @@ def keystone_login(topology: TopologyValues, user: str) -> dict[str, Value]:
     }
 
 
-def authtoken(topology: TopologyValues, user: str) -> dict[str, Value]:
+def access_rule_options(api: CatalogEntry) -> dict[str, str]:
+    """Return the options by which an API obeys the access rules of application credentials.
+
+    keystonemiddleware looks for the type in the catalog of the token (`validate_allowed_request`). It skips the rules if a request
+    also has the token of a service. Unless it requires the role, it takes any token for that, even the restricted one.
+    Cinder needs the role too: only a service may detach a volume from an instance (CVE-2023-2088).
+    """
+    return {"service_type": api.type, "service_token_roles": "service", "service_token_roles_required": "true"}
+
+
+def authtoken(topology: TopologyValues, user: str, api: CatalogEntry) -> dict[str, Value]:
     """Return the options by which an API checks the tokens of its clients (keystonemiddleware)."""
     return {
         **keystone_login(topology, user),
+        **access_rule_options(api),
         "www_authenticate_uri": topology.keystone_url,
         "memcached_servers": topology.memcached,
         "memcache_pool_dead_retry": CACHE_RETRY_SECONDS,

@@ -1,5 +1,7 @@
 """Glance: images."""
 
+from pathlib import Path
+
 from nornir_stack.tasks.ceph.door import CEPH_CONF
 from nornir_stack.tasks.openstack.ceph import pools
 from nornir_stack.tasks.openstack.services.common_options import (
@@ -24,7 +26,10 @@ from nornir_stack.tasks.openstack.services.service import (
 )
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
+_API = CatalogEntry("image", "https://{}:9292")
 GLANCE_CONF = "/etc/glance/glance-api.conf"
+_PASTE_INI = "/etc/glance/glance-api-paste.ini"
+_FORMAT_CHECK = "nornir_stack_glance"  # the name of glance_formats.py on a host
 FILE_BACKEND, CEPH_BACKEND = "files:file", "ceph:rbd"
 # With `show_multiple_locations`, a member could give an own image the location of another project's private image, and download
 # that. Only Nova needs to set locations, and it sends the token of a service.
@@ -62,18 +67,21 @@ def _configuration(topology: TopologyValues) -> Files:
         **notifications(topology),
         **BEHIND_PROXY,
         "database": {"connection": topology.database_url("glance")},
-        "keystone_authtoken": authtoken(topology, "glance"),
+        "keystone_authtoken": authtoken(topology, "glance", _API),
         "paste_deploy": {"flavor": "keystone"},
         # For imports, which Glance always announces.
         "os_glance_staging_store": {"filesystem_store_datadir": "/var/lib/glance/staging"},
         "os_glance_tasks_store": {"filesystem_store_datadir": "/var/lib/glance/tasks"},
     }
-    return {GLANCE_CONF: merge_sections(_IN_CEPH if topology.ceph else _IN_FILES, sections)}
+    return {
+        GLANCE_CONF: merge_sections(_IN_CEPH if topology.ceph else _IN_FILES, sections),
+        _PASTE_INI: {"app:apiv2app": {"paste.app_factory": f"{_FORMAT_CHECK}:app_factory"}},
+    }
 
 
 GLANCE = Service(
     name="glance",
-    restart_rules=(RestartRule((GLANCE_CONF, "/etc/glance/glance-api-paste.ini"), ("glance-api",), ("openstack-glance-api",)),),
+    restart_rules=(RestartRule((GLANCE_CONF, _PASTE_INI), ("glance-api",), ("openstack-glance-api",)),),
     needed=lambda topology: topology.runs_instances,
     packages=("glance-api",),
     units=("glance-api",),
@@ -81,9 +89,12 @@ GLANCE = Service(
     configuration=_configuration,
     # With web-download, members could make Glance request any private address. Its filters know no networks and no redirects.
     defaults={GLANCE_CONF: {"DEFAULT": {"enabled_import_methods": "[glance-direct]"}}},
+    own_files={
+        f"/usr/lib/python3/dist-packages/{_FORMAT_CHECK}.py": Path(__file__).with_name("glance_formats.py").read_text("utf-8")
+    },
     private_files=("glance-api.conf", "glance-api-paste.ini", "rootwrap.conf"),
     uwsgi=("/etc/glance/glance-api-uwsgi.ini",),
-    catalog_entry=CatalogEntry("image", "https://{}:9292"),
+    catalog_entry=_API,
     databases=(Database("glance", "glance/db/sqlalchemy/alembic_migrations/versions", filled_last="metadef_namespaces"),),
     # The second command fills the catalog from which Horizon offers the properties of images and flavors.
     migrations=(MigrationCommand(("glance-manage", "db_sync")), MigrationCommand(("glance-manage", "db_load_metadefs"))),

@@ -4,6 +4,8 @@ from nornir_stack.tasks.openstack.services.common_options import authtoken, work
 from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
+_API = CatalogEntry("metric", "https://{}:8041")
+
 
 def _configuration(topology: TopologyValues) -> Files:
     return {
@@ -12,7 +14,7 @@ def _configuration(topology: TopologyValues) -> Files:
             "indexer": {"url": topology.database_url("gnocchi")},
             "storage": {"driver": "file", "file_basepath": "/var/lib/gnocchi"},
             "metricd": workers(topology, "workers"),
-            "keystone_authtoken": authtoken(topology, "gnocchi"),
+            "keystone_authtoken": authtoken(topology, "gnocchi", _API),
         }
     }
 
@@ -32,7 +34,7 @@ GNOCCHI = Service(
     units=("gnocchi-api", "gnocchi-metricd"),
     configuration=_configuration,
     uwsgi=("/etc/gnocchi/gnocchi-api-uwsgi.ini",),
-    catalog_entry=CatalogEntry("metric", "https://{}:8041"),
+    catalog_entry=_API,
     # gnocchi-upgrade creates the index, then the storage, and at its end the first archive policies.
     databases=(Database("gnocchi", "gnocchi/indexer/alembic/versions", filled_last="archive_policy"),),
     # 128 is the default of Gnocchi's authors. With Debian's 32768 sacks, gnocchi-metricd and MariaDB never rest.

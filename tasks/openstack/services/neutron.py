@@ -30,6 +30,7 @@ from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 from nornir_stack.tasks.openstack.settings import Value
 from nornir_stack.text import url_host
 
+_API = CatalogEntry("network", "https://{}:9696")
 NEUTRON_CONF, ML2_CONF = "/etc/neutron/neutron.conf", "/etc/neutron/plugins/ml2/ml2_conf.ini"
 OVS_AGENT, L3_AGENT, DHCP_AGENT = "neutron-openvswitch-agent", "neutron-l3-agent", "neutron-dhcp-agent"
 METADATA_AGENT, OVN_METADATA_AGENT = "neutron-metadata-agent", "neutron-ovn-metadata-agent"
@@ -156,7 +157,7 @@ def _configuration(topology: TopologyValues) -> Files:
                 **workers(topology, "api_workers", "rpc_workers"),
             },
             "database": {"connection": topology.database_url("neutron")},
-            "keystone_authtoken": authtoken(topology, "neutron"),
+            "keystone_authtoken": authtoken(topology, "neutron", _API),
             "nova": {**keystone_login(topology, "neutron"), "endpoint_type": "internal"},
             # With OVN, Neutron tells Placement of each deleted network. Without a login it writes a traceback to its log.
             "placement": {**keystone_login(topology, "neutron"), "endpoint_type": "internal"},
@@ -255,7 +256,7 @@ NEUTRON = Service(
     defaults=DNS_DEFAULTS,
     uwsgi=("/etc/neutron/neutron-api-uwsgi.ini",),
     threads=ONE_THREAD,
-    catalog_entry=CatalogEntry("network", "https://{}:9696"),
+    catalog_entry=_API,
     ports=_ports,
     private_files=("neutron.conf", "api-paste.ini", "rootwrap.conf"),
     databases=(Database("neutron", "neutron/db/migration/alembic_migrations/versions"),),

@@ -29,6 +29,7 @@ from nornir_stack.tasks.openstack.services.service import (
 from nornir_stack.tasks.openstack.services.topology_values import CephStorage, ConsoleProxy, TopologyValues
 from nornir_stack.tasks.openstack.settings import Value
 
+_API = CatalogEntry("compute", "https://{}:8774/v2.1")
 NOVA_CONF, COMPUTE_CONF = "/etc/nova/nova.conf", "/etc/nova/nova-compute.conf"
 COMPUTE_ID = "/var/lib/nova/compute_id"  # a known node does not start without it
 RESUME = "resume_guests_state_on_host_boot"
@@ -111,7 +112,7 @@ def _configuration(topology: TopologyValues) -> Files:
     sections: dict[str, Section] = {
         **merge_sections(_common(topology, topology.address), proxy_tls(topology.console), api),
         **BEHIND_PROXY,
-        "keystone_authtoken": authtoken(topology, "nova"),
+        "keystone_authtoken": authtoken(topology, "nova", _API),
         "database": {"connection": topology.database_url("nova")},
         "api_database": {"connection": topology.database_url("nova_api")},
         # Nova finds a new compute node without a command.
@@ -220,7 +221,7 @@ NOVA = Service(
     configuration=_configuration,
     uwsgi=("/etc/nova/nova-api-uwsgi.ini", "/etc/nova/nova-api-metadata-uwsgi.ini"),
     threads=ONE_THREAD,
-    catalog_entry=CatalogEntry("compute", "https://{}:8774/v2.1"),
+    catalog_entry=_API,
     ports=_ports,
     private_files=("nova.conf", "api-paste.ini", "rootwrap.conf"),
     databases=(

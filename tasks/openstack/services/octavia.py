@@ -17,6 +17,7 @@ from nornir_stack.tasks.openstack.services.service import (
 )
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
+_API = CatalogEntry("load-balancer", "https://{}:9876")
 CERTIFICATES = "/etc/octavia/certs"
 _UNITS = ("octavia-api", "octavia-worker", "octavia-health-manager", "octavia-housekeeping", "octavia-driver-agent")
 OVN_PACKAGES = ("octavia-driver-agent", "python3-ovn-octavia-provider")
@@ -28,7 +29,7 @@ def _configuration(topology: TopologyValues) -> Files:
             "DEFAULT": {"transport_url": topology.transport_url},
             "database": {"connection": topology.database_url("octavia")},
             "oslo_messaging": {"topic": "octavia_prov"},
-            "keystone_authtoken": authtoken(topology, "octavia"),
+            "keystone_authtoken": authtoken(topology, "octavia", _API),
             "service_auth": {**keystone_login(topology, "octavia"), "valid_interfaces": "internal"},
             **BEHIND_PROXY,
             **messaging(topology),
@@ -91,7 +92,7 @@ OCTAVIA = Service(
         )
     },
     uwsgi=("/etc/octavia/octavia-api-uwsgi.ini",),
-    catalog_entry=CatalogEntry("load-balancer", "https://{}:9876"),
+    catalog_entry=_API,
     databases=(Database("octavia", "octavia/db/migration/alembic_migrations/versions"),),
     migrations=(MigrationCommand(("octavia-db-manage", "--config-file=/etc/octavia/octavia.conf", "upgrade", "head")),),
 )

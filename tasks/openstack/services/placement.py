@@ -4,6 +4,8 @@ from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, a
 from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
+_API = CatalogEntry("placement", "https://{}:8778")
+
 
 def _configuration(topology: TopologyValues) -> Files:
     return {
@@ -11,7 +13,7 @@ def _configuration(topology: TopologyValues) -> Files:
             "api": {"auth_strategy": "keystone"},
             **BEHIND_PROXY,
             "placement_database": {"connection": topology.database_url("placement")},
-            "keystone_authtoken": authtoken(topology, "placement"),
+            "keystone_authtoken": authtoken(topology, "placement", _API),
         }
     }
 
@@ -26,7 +28,7 @@ PLACEMENT = Service(
     units=("placement-api",),
     configuration=_configuration,
     uwsgi=("/etc/placement/placement-api-uwsgi.ini",),
-    catalog_entry=CatalogEntry("placement", "https://{}:8778"),
+    catalog_entry=_API,
     databases=(Database("placement", "placement/db/sqlalchemy/alembic/versions"),),
     migrations=(MigrationCommand(("placement-manage", "db", "sync")),),
 )

@@ -6,11 +6,13 @@ from dataclasses import dataclass
 
 from nornir_stack import RefusedError
 from nornir_stack.remote_files import ini
+from nornir_stack.tasks.openstack.services.common_options import access_rule_options
 from nornir_stack.tasks.openstack.services.old_releases import (
     KEYSTONE_ADMIN_PORT,
     REMOVED_AUTHTOKEN_OPTIONS,
     RENAMED_AUTHTOKEN_OPTIONS,
 )
+from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 
 PIPELINE = "pipeline:main"
 # Swift's manual, "Middleware": these filters come last, in this order, after those for authentication.
@@ -167,6 +169,12 @@ def with_defaults(text: str, address: str, workers: int | None) -> str:
         if section in sections and option not in sections[section]:
             wanted[section] = {option: (_MAX_PARTS,)}
     return _edited(text, wanted)
+
+
+def with_access_rules(text: str) -> str:
+    """Return the file with the options for application credentials that have access rules."""
+    options = {**access_rule_options(OBJECT_STORE), "include_service_catalog": "true"}  # Swift's manual turns the catalog off
+    return _with_filters(text, {"authtoken": {name: (value,) for name, value in options.items()}})
 
 
 def without_container_sync(text: str) -> str:

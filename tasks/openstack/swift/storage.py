@@ -168,6 +168,7 @@ def _configure_proxy(node: Node) -> list[str]:
     by = proxy_config.KeystoneLogin(topology.keystone_url, "swift", "service", topology.password("keystone swift").reveal())
     new = proxy_config.with_keystone(text, by, topology.keystone_url)
     new = proxy_config.with_defaults(new, LOOPBACK, topology.workers)
+    new = proxy_config.with_access_rules(new)
     realms = parse_ini(read_text(node, _SYNC_REALMS), dialect="paste")
     if not set(realms) - {"DEFAULT"}:
         new = proxy_config.without_container_sync(new)

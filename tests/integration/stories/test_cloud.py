@@ -5,11 +5,14 @@ from __future__ import annotations
 import re
 import socket
 import ssl
+import struct
 import time
+from functools import partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 import pytest
+from keystoneauth1.identity.v3 import ApplicationCredential
 
 import nornir_stack
 from nornir_stack.lab.host_system import wait_for
@@ -123,6 +126,51 @@ def test_the_files_for_users_work(demo: Demo) -> None:
     assert "s3api" in enter(demo.lab, "host1", fetch, f"https://{PUBLIC_NAME}:8443/info")
     demo.type("check keystone.check_endpoints")
     demo.type("check nova.deploy_console")
+
+
+def test_access_rules_work_on_all_apis(demo: Demo) -> None:
+    """A credential that may only read cannot write, even if it sends its token as that of a service."""
+    reads = {
+        "compute": "/servers",
+        "network": "/v2.0/networks",
+        "image": "/v2/images",
+        "volumev3": "/volumes",
+        "object-store": "",
+    }
+    rules = [{"service": kind, "method": "GET", "path": "/**"} for kind in reads]
+
+    def use(api: Any) -> None:
+        made = api.identity.create_application_credential(api.current_user_id, name="reader", access_rules=rules)
+        login = ApplicationCredential(
+            f"https://{PUBLIC_NAME}/identity/v3", application_credential_id=made.id, application_credential_secret=made.secret
+        )
+        token = login.get_token(api.session)
+        for kind, path in reads.items():
+            url = api.session.get_endpoint(service_type=kind, interface="public").rstrip("/") + path
+            request = partial(api.session.request, url, authenticated=False, raise_exc=False)
+            assert request("GET", headers={"X-Auth-Token": token}).ok, kind
+            for headers in ({"X-Auth-Token": token}, {"X-Auth-Token": token, "X-Service-Token": token}):
+                assert request("POST", headers=headers, json={}).status_code in {401, 403}, kind
+        api.identity.delete_application_credential(api.current_user_id, made)
+
+    demo.ask(use)
+
+
+def test_glance_refuses_qcow2_as_raw(demo: Demo) -> None:
+    """Glance alone would accept it."""
+    header = struct.pack(
+        ">4sIQIIQIIQQIIQQQQII", b"QFI\xfb", 3, 0, 0, 16, 1 << 24, 0, 1, 3 << 16, 1 << 16, 1, 0, 0, 0, 0, 0, 4, 104
+    )
+
+    def upload(api: Any) -> tuple[int, str]:
+        image = api.image.post("/images", json={"name": "wrong", "disk_format": "raw", "container_format": "bare"}).json()["id"]
+        binary = {"Content-Type": "application/octet-stream"}
+        answer = api.image.put(f"/images/{image}/file", data=header.ljust(1 << 20, b"\0"), headers=binary)
+        status = api.image.get_image(image).status
+        api.image.delete_image(image)
+        return answer.status_code, status
+
+    assert demo.ask(upload) == (415, "queued")
 
 
 def test_the_database_suits_nova(demo: Demo) -> None:
