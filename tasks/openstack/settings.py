@@ -37,7 +37,7 @@ class SwiftSettings:
 
     key: ClassVar[str] = "swift"
 
-    password: Secret | None = None  # of Swift's user in Keystone; None: the one in the proxy's file, or a derived one
+    password: Secret | None = None  # of Swift's user in a cloud that others installed; None: the one in the proxy's file
     devices: tuple[SwiftDevice, ...] = ("d1",)  # folders of /srv/node; in production each is a file system
     replicas: PositiveInt | None = None  # None: 3, or the number of devices if there are fewer
 

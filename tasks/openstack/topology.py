@@ -127,7 +127,7 @@ def get_topology(inventory: Inventory) -> Topology:
         https=own.https,
         virtual_ips=virtual_ips,
         ceph=ceph,
-        has_swift=any(settings_of(inventory.hosts[name], SwiftSettings).devices for name in storage),
+        has_swift=_has_swift(inventory),
         controllers={name: address_of(inventory.hosts[name]) for name in controllers},
     )
     if topology.is_redundant and (problems := redundancy_problems(inventory, topology)):
@@ -178,6 +178,15 @@ def get_virtual_ips(controller: Host) -> VirtualIps | None:
         public_address=str(balancer.public.address),
         public_name=balancer.public.name,
     )
+
+
+def _has_swift(inventory: Inventory) -> bool:
+    """Tell whether a storage node has devices. Raise UsageError for a declared password, which the deployment would ignore."""
+    nodes = {name: settings_of(inventory.hosts[name], SwiftSettings) for name in STORAGE.resolve(inventory)}
+    for name, swift in nodes.items():
+        if swift.password is not None:
+            raise UsageError(f"{name}: the password of Swift's user derives from openstack.secret. Remove swift.password.")
+    return any(swift.devices for swift in nodes.values())
 
 
 def _ceph_storage(inventory: Inventory) -> CephStorage | None:

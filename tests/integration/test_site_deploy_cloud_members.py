@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks import nova, openstack, site
+from nornir_stack.tasks import config, neutron, nova, openstack, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import enter, well
 from tests.integration.cloud_site import ALICE
@@ -42,6 +42,26 @@ def node_of(cloud: Cloud, instance: str) -> str:
 def test_a_second_run_changes_nothing(cloud: Cloud) -> None:
     wait_for_answer(cloud.address(HELLO), "hostname", "hello")
     assert well(cloud.run(site.deploy_cloud())).changed == ()
+
+
+def test_a_declared_option_stays(cloud: Cloud) -> None:
+    """The deployment has another value for it."""
+    declared = "controller: {data: {config: {files: {/etc/cinder/cinder.conf: {ceph: {max_over_subscription_ratio: '3.0'}}}}}}"
+    cloud.edit("groups", "controller: {}", declared)
+    assert well(cloud.run(config.apply())).changed
+    assert well(cloud.run(site.deploy_cloud())).changed == ()
+    assert "= 3.0" in enter(cloud.lab, "control1", "grep ^max_over_subscription_ratio /etc/cinder/cinder.conf")
+
+
+def test_an_edited_password_is_refused(cloud: Cloud) -> None:
+    """The member can still log in."""
+    (cloud.folder / "alice").write_text("the-next-word-of-alice")
+    try:
+        assert "The password of alice has changed in the inventory" in reasons(cloud.run(neutron.deploy_projects()))
+    finally:
+        (cloud.folder / "alice").write_text(ALICE)
+    assert cloud.login("alice")(lambda c: c.current_user_id)
+    assert well(cloud.run(neutron.deploy_projects())).changed == ()
 
 
 def test_user_data_names_and_a_forwarded_port(cloud: Cloud) -> None:

@@ -116,6 +116,10 @@ dangerous:
     danger: Overwrites options, and restarts services.
     tests:
       - tests/unit/openstack/config/test_apply_guards.py
+      - tests/unit/openstack/config/test_declared.py
+  tasks/openstack/config/declared.py:
+    danger: Decides whose value an option gets.
+    tests: [tests/unit/openstack/config/test_declared.py]
   tasks/openstack/config/host_name.py:
     danger: Could rename services, which would lose their instances, ports and volumes.
     tests:

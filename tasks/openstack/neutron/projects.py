@@ -7,10 +7,11 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result, Secret, UsageError, parses_arguments
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError, parses_arguments
 from nornir_stack.tasks.openstack.api.lookups import find_project, find_provider_network, only_one
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, Project
+from nornir_stack.tasks.openstack.keystone.member_passwords import check_passwords, create_user, record_password
 from nornir_stack.tasks.openstack.neutron.security_rules import IngressRule, missing_rules, parse_ingress_rules
 from nornir_stack.tasks.openstack.services.old_releases import MEMBER_ROLE
 from nornir_stack.text import did_you_mean
@@ -72,14 +73,15 @@ class ProjectResult:
 def project(task: Task, *, project: str) -> Result[ProjectResult]:
     """Create a project of the inventory, or add what it lacks.
 
-    Existing objects keep their IDs, and existing users keep their passwords.
+    Existing objects keep their IDs, and existing users keep their passwords. So the task refuses a password that was edited in the
+    inventory, until it is also set in Keystone.
 
     Args:
         task: Nornir's task.
         project: The project's name in the inventory.
 
     Raises:
-        UsageError: The inventory does not declare the project.
+        UsageError: The inventory does not declare the project, or declares two passwords for one of its users.
         RefusedError: The project has a different subnet, its provider network does not exist, or a rule of its security group is for
             some addresses only.
     """
@@ -88,9 +90,12 @@ def project(task: Task, *, project: str) -> Result[ProjectResult]:
     if project not in declared:
         raise UsageError(f"Unknown project {project!r}{did_you_mean(project, declared)}")
     desired, cloud = declared[project], OpenStackClient(node)
+    _require_one_password(project, declared)
     read_state = partial(read_project_state, name=project, desired=desired)
     current = cloud.read(f"the project {project}", read_state)
     require_possible(cloud, project, desired, current)
+    for name in check_passwords(node, desired.users, current.users):
+        record_password(cloud, name, current.users[name], desired.users[name])
     if not current.project:
         cloud.change(f"create the project {project}", lambda c: c.identity.create_project(name=project, domain_id="default"))
     _change_users(cloud, project, desired, current)
@@ -98,6 +103,15 @@ def project(task: Task, *, project: str) -> Result[ProjectResult]:
     _change_network(cloud, project, desired, current)
     _change_security_group(cloud, project, desired, current)
     return node.result(lambda: _project_result(cloud.read(f"the project {project}", read_state)))
+
+
+def _require_one_password(project: str, declared: Mapping[str, Project]) -> None:
+    for name, password in declared[project].users.items():
+        for other, settings in declared.items():
+            if name in settings.users and settings.users[name].reveal() != password.reveal():
+                raise UsageError(
+                    f"neutron.projects: {name} has different passwords in {project} and {other}. Declare the same."
+                )
 
 
 def require_possible(cloud: OpenStackClient, project: str, desired: Project, current: ProjectState) -> None:
@@ -137,14 +151,10 @@ def _project_result(state: ProjectState) -> ProjectResult:
 def _change_users(cloud: OpenStackClient, project: str, desired: Project, current: ProjectState) -> None:
     for name, password in desired.users.items():
         if name not in current.users:
-            cloud.change(f"create the user {name}", partial(_create_user, name=name, password=password))
+            create_user(cloud, name, password)
         if name not in current.members:
             add = partial(_add_member, project=project, user=name, role=current.role)
             cloud.change(f"add the user {name} to the project {project}", add, idempotent=True)
-
-
-def _create_user(cloud: Any, *, name: str, password: Secret) -> None:
-    cloud.identity.create_user(name=name, password=password.reveal(), domain_id="default")
 
 
 def _add_member(cloud: Any, *, project: str, user: str, role: str) -> None:

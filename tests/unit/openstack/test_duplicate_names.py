@@ -71,11 +71,11 @@ def test_the_attached_volume_is_found() -> None:
 
 def test_an_interrupted_upload_of_an_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Glance shows the name and checksum before the content is complete. The error has the command that deletes the image."""
-    (tmp_path / "disk").write_bytes(b"abc")
+    (tmp_path / "disk").write_bytes(b"QFI\xfb")
     found = row(
         id="g", status="queued", properties={"owner_specified.openstack.sha256": compute_sha256(str(tmp_path / "disk"))}
     )
-    cloud = row(image=row(find_image=lambda _: found))
+    cloud = row(image=row(find_image=lambda _: found, get=lambda *_, **__: row(json=dict)))
     data = {"nova": {"images": {"debian": {"file": str(tmp_path / "disk")}}}}
     report = run(image, cloud, monkeypatch, data, image="debian")
     assert "The image debian is queued in Glance" in report.stage("s").host("cloud1").error
@@ -86,7 +86,7 @@ def test_an_interrupted_upload_of_an_image(tmp_path: Path, monkeypatch: pytest.M
 
 def existing_image(folder: Path, status: str, **declared: object) -> tuple[Any, dict[str, Any]]:
     """Return a cloud that has the image `debian`, and an inventory that declares it."""
-    (folder / "disk").write_bytes(b"abc")
+    (folder / "disk").write_bytes(b"QFI\xfb")
     found = row(id="g", status=status, properties={"owner_specified.openstack.sha256": compute_sha256(str(folder / "disk"))})
     answer = row(json=lambda: {"id": "g", "min_disk": 2, "hw_vif_model": "e1000"})
     cloud = row(image=row(find_image=lambda _: found, get=lambda *_, **__: answer))
@@ -192,18 +192,20 @@ def test_an_instance_with_more_ports() -> None:
     assert read_instance(instances(("web", "ACTIVE"), ports=ports), "web", WEB).port == "own"
 
 
-@pytest.mark.parametrize(("content", "declared", "found"), [(b"QFI\xfb", "raw", "a"), (b"abc", "qcow2", "not a")])
+@pytest.mark.parametrize(
+    ("content", "declared", "found"), [(b"QFI\xfb", "raw", "qcow2"), (b"KDMV", "raw", "vmdk"), (b"abc", "qcow2", "raw")]
+)
 def test_an_image_has_its_declared_format(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, content: bytes, declared: str, found: str
 ) -> None:
-    """Glance accepts qcow2 as raw. In the other case its error names only the media type.
+    """A cloud that others installed accepts qcow2 as raw. In the other case its error names only the media type.
 
     Source: https://github.com/openshift/installer/pull/4279
     """
     (tmp_path / "disk").write_bytes(content)
     data = {"nova": {"images": {"debian": {"file": str(tmp_path / "disk"), "format": declared}}}}
     report = run(image, row(image=row(find_image=lambda _: None)), monkeypatch, data, image="debian")
-    assert f"the file is {found} qcow2 image, but its format is '{declared}'" in report.stage("s").host("cloud1").error
+    assert f"the file is a {found} image, but its format is '{declared}'" in report.stage("s").host("cloud1").error
 
 
 def test_an_instance_without_a_compute_node_has_a_reason() -> None:

@@ -24,17 +24,21 @@ from nornir_stack import (
 )
 from nornir_stack.tasks.openstack.api.lookups import find_image
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
-from nornir_stack.tasks.openstack.declared.nova_settings import NovaSettings
+from nornir_stack.tasks.openstack.declared.nova_settings import GlanceImage, NovaSettings
 from nornir_stack.tasks.openstack.nova.instances.declared import declared_instances
+from nornir_stack.tasks.openstack.services.glance_formats import HEAD_BYTES, detect_format
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
 from nornir_stack.text import did_you_mean
 
 _CHUNK = 1 << 20
 _SILENT_SECONDS = 30.0
-_QCOW2 = b"QFI\xfb"  # the first bytes (QEMU's docs/interop/qcow2.txt)
 _IMPORT_SECONDS = 3600.0
 # openstacksdk sets this property of each image that it uploads.
 _SHA256 = "owner_specified.openstack.sha256"
+# Where an image with a `source` came from: the checksum of the URL, which may have a token, and the name of the downloaded file.
+_SOURCE, _FILE = "nornir_stack_source", "nornir_stack_file"
+# Glance's properties of an image with a separate kernel (Nova's manual, "Image metadata").
+_BOOT_PROPERTIES = ("kernel_id", "ramdisk_id", "os_command_line")
 # An image in these states does not have all its content (Glance's manual, "Image statuses").
 _INCOMPLETE = frozenset({"queued", "saving", "uploading", "importing"})
 
@@ -114,41 +118,67 @@ def image(task: Task, *, image: str) -> Result[str]:
         The image's ID.
 
     Raises:
-        RefusedError: The file does not have the declared checksum, or Glance has another or an incomplete image of this name.
+        RefusedError: The file does not have the declared checksum or format. Or Glance has an image of this name that is incomplete, or
+            has another content, source or kernel.
     """
     node = Node(task)
     declared, cloud = declared_item(task, "images", image), OpenStackClient(node)
     if download_image(task, image=image).value and node.dry_run:
         raise DryRunUnknownError(f"the checksum of {declared.file}", "its download")
 
-    # Glance's properties of an image with a separate kernel (Nova's manual, "Image metadata").
-    boot: dict[str, str] = {}
-    if declared.kernel:
-        boot["kernel_id"] = _boot_file(cloud, f"{image}-kernel", declared.kernel, "aki")
-    if declared.initrd:
-        boot["ramdisk_id"] = _boot_file(cloud, f"{image}-initrd", declared.initrd, "ari")
-    if declared.kernel_cmdline:
-        boot["os_command_line"] = declared.kernel_cmdline
-
     checksum = compute_sha256(declared.file)
     if declared.sha256 and checksum != declared.sha256:
         raise RefusedError(
             f"{declared.file}: the SHA-256 checksum is {checksum}, but the inventory declares {declared.sha256}."
         )
+    check_format(declared.file, declared.format)
     # Another machine may have downloaded an earlier build from the same URL.
     may_differ = bool(declared.source) and not declared.sha256
     image_id = _usable_image(cloud, image, declared.file, checksum, may_differ=may_differ)
-    if not image_id:
-        check_format(declared.file, declared.format)
-        properties = {"disk_format": declared.format, "container_format": "bare", **declared.properties, **boot}
+    current = _read_image(cloud, image, image_id) if image_id else {}
+    origin = _origin(declared)
+    if may_differ and any(current.get(key, value) != value for key, value in origin.items()):
+        raise RefusedError(
+            f"Glance has the image {image} from another source or file than the inventory declares. Give a new image another name"
+            " and another file. If the content is the same, declare its sha256."
+        )
+
+    wanted = {**declared.properties, **_boot_properties(cloud, image, declared), **origin}
+    if image_id:
+        _set_properties(cloud, image, current, wanted)
+    else:
+        properties = {"disk_format": declared.format, "container_format": "bare", **wanted}
         # Ceph clones only raw images, and would copy another one for each instance. Glance converts an image that it imports.
         if declared.format != "raw" and CLOUD_CEPH.resolve(task.nornir.inventory):
             _wait_for_import(node, image, _upload(cloud, image, declared.file, checksum, {**properties, "use_import": True}))
         else:
             _upload(cloud, image, declared.file, checksum, properties)
-    elif declared.properties:
-        _set_properties(cloud, image, image_id, declared.properties)
     return node.result(lambda: cloud.read(f"image {image}", lambda c: _find_image(c, image)[0]))
+
+
+def _origin(declared: GlanceImage) -> dict[str, str]:
+    """Return the properties that record where an image came from."""
+    if not declared.source:
+        return {}
+    return {_SOURCE: hashlib.sha256(declared.source.encode()).hexdigest(), _FILE: Path(declared.file).name}
+
+
+def _boot_properties(cloud: OpenStackClient, name: str, declared: GlanceImage) -> dict[str, str]:
+    """Upload the kernel and the initrd of an image if necessary. Return the properties that make instances boot with them."""
+    boot = {}
+    if declared.kernel:
+        boot["kernel_id"] = _boot_file(cloud, f"{name}-kernel", declared.kernel, "aki")
+    if declared.initrd:
+        boot["ramdisk_id"] = _boot_file(cloud, f"{name}-initrd", declared.initrd, "ari")
+    if declared.kernel_cmdline:
+        boot["os_command_line"] = declared.kernel_cmdline
+    return boot
+
+
+def _read_image(cloud: OpenStackClient, name: str, image_id: str) -> dict[str, Any]:
+    """Return Glance's own answer, because openstacksdk renames and converts some properties."""
+    path = f"/images/{image_id}"
+    return dict(cloud.read(f"image {name}", lambda c: c.image.get(path, raise_exc=True).json(), ignore_pending=True))
 
 
 def _wait_for_import(node: Node, name: str, image_id: str) -> None:
@@ -156,10 +186,7 @@ def _wait_for_import(node: Node, name: str, image_id: str) -> None:
     if node.dry_run:
         return
 
-    def read_image() -> dict[str, Any]:
-        return dict(
-            OpenStackClient(node).read(f"image {name}", lambda c: c.image.get(f"/images/{image_id}", raise_exc=True).json())
-        )
+    read_image = partial(_read_image, OpenStackClient(node), name, image_id)
 
     def has_ended(found: dict[str, Any]) -> bool:
         return found["status"] == "active" or bool(found.get("os_glance_failed_import"))
@@ -200,32 +227,36 @@ def _usable_image(cloud: OpenStackClient, name: str, path: str, checksum: str, *
     return image_id
 
 
-def _set_properties(cloud: OpenStackClient, name: str, image_id: str, declared: Mapping[str, str]) -> None:
-    """Set the declared properties of an existing image. Other properties stay."""
-    # Glance's own answer: openstacksdk renames and converts some properties.
-    current = cloud.read(
-        f"the properties of image {name}",
-        lambda c: c.image.get(f"/images/{image_id}", raise_exc=True).json(),
-        ignore_pending=True,
-    )
-    new = {key: value for key, value in declared.items() if str(current.get(key)).lower() != value.lower()}
+def _set_properties(cloud: OpenStackClient, name: str, current: Mapping[str, Any], wanted: Mapping[str, str]) -> None:
+    """Set properties of an existing image. Others stay. Raise RefusedError if it has a kernel that is no longer declared."""
+    for key in _BOOT_PROPERTIES:
+        if current.get(key) and key not in wanted:
+            raise RefusedError(
+                f"The image {name} has the property {key}, but the inventory does not declare it. Give the new image another name,"
+                f" or run `openstack image unset --property {key} {current['id']}`."
+            )
+    new = {key: value for key, value in wanted.items() if not _is_same(str(current.get(key)), value)}
     if new:
         cloud.change(
             f"set properties of image {name}",
-            lambda c: c.image.update_image_properties(c.image.get_image(image_id), **new),
+            lambda c: c.image.update_image_properties(c.image.get_image(current["id"]), **new),
             diff="".join(f"+{key}={value}\n" for key, value in new.items()),
             idempotent=True,
         )
 
 
+def _is_same(current: str, wanted: str) -> bool:
+    """Compare two values of a property. openstacksdk changes the spelling of `true` and `false`."""
+    return current == wanted or (wanted.lower() in {"true", "false"} and current.lower() == wanted.lower())
+
+
 def check_format(path: str, declared: str) -> None:
-    """Raise RefusedError if a file does not have its declared format. Glance accepts qcow2 as raw, and no instance boots from it."""
+    """Raise RefusedError if a file does not have its declared format. No instance would boot from it."""
     with Path(path).open("rb") as file:
-        is_qcow2 = file.read(len(_QCOW2)) == _QCOW2
-    if is_qcow2 != (declared == "qcow2"):
-        found = "a qcow2 image" if is_qcow2 else "not a qcow2 image"
+        found = detect_format(file.read(HEAD_BYTES))
+    if found != declared:
         raise RefusedError(
-            f"{path}: the file is {found}, but its format is '{declared}'. Correct 'format', or convert the file."
+            f"{path}: the file is a {found} image, but its format is '{declared}'. Correct 'format', or convert the file."
         )
 
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from nornir_stack import Secret, bind
+from nornir_stack.tasks.openstack.keystone.member_passwords import RECORD, format_record
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_projects
 from nornir_stack.tasks.openstack.neutron.projects import project
 from tests.unit.openstack.cloud_hosts import cloud_fleet
@@ -24,6 +26,23 @@ SHOP = {
     "users": {"ann": Secret(literal="the-word-of-ann")},
     "quotas": {"cores": 8, "ram": 1024},
 }
+ANNS_RECORD = format_record(Secret(literal="the-word-of-ann"))
+
+
+def answer_for_users(cloud: MemoryCloud) -> None:
+    """Let Keystone show and change the attributes of users, and check their passwords."""
+
+    def user_at(path: str) -> Any:
+        return cloud.item("user", path.removeprefix("/users/"))
+
+    def log_in(_path: str, json: Any, **_: object) -> Any:
+        login = json["auth"]["identity"]["password"]["user"]
+        cloud.add("login", login["id"])
+        return SimpleNamespace(status_code=201 if cloud.item("user", login["id"]).password == login["password"] else 401)
+
+    cloud.effects["get"] = lambda path, **_: SimpleNamespace(json=lambda: {"user": user_at(path)})
+    cloud.effects["patch"] = lambda path, json, **_: user_at(path).update(json["user"])
+    cloud.effects["post"] = log_in
 
 
 @pytest.fixture
@@ -32,7 +51,8 @@ def cloud(monkeypatch: pytest.MonkeyPatch) -> MemoryCloud:
     cloud = MemoryCloud(monkeypatch)
     cloud.add("project", "shop", domain_id="default")
     cloud.add("role", "member")
-    cloud.add("user", "ann", domain_id="default")
+    cloud.add("user", "ann", domain_id="default", password="the-word-of-ann", **{RECORD: ANNS_RECORD})
+    answer_for_users(cloud)
     cloud.add("role_assignment", "a", scope_project_id="shop", role_id="member", user={"id": "ann"})
     cloud.add("network", "public")
     for owner in ("other", "shop"):
@@ -100,3 +120,43 @@ def test_a_conflict_changes_nothing(
 def test_an_undeclared_project_is_refused(scripted: Script) -> None:
     """The error suggests the declared name."""
     assert "Did you mean 'shop'" in build(scripted).refusal(bind(project, project="shoop"))
+
+
+def test_an_edited_password_is_refused_until_it_is_set(scripted: Script, cloud: MemoryCloud) -> None:
+    """No run replaces a password, which the member may have chosen."""
+    edited = {"users": {"ann": Secret(literal="the-next-word")}}
+    assert "`openstack user set --password-prompt ann`" in build(scripted, **edited).refusal(deploy_projects())
+    cloud.item("user", "ann")["password"] = "the-next-word"
+    site = build(scripted, **edited)
+    assert site.run(deploy_projects()).ok
+    assert site.changes == ["cloud1: record which password is declared for ann"]
+    assert site.run(deploy_projects()).changed == ()
+
+
+@pytest.mark.parametrize(("record", "logins"), [({}, 1), ({RECORD: ANNS_RECORD}, 0)])
+def test_a_chosen_password_stays(scripted: Script, cloud: MemoryCloud, record: dict[str, str], logins: int) -> None:
+    """Users of release 0.1.0 have no record. Repeated logins with the declared password would lock a member out."""
+    ann = cloud.item("user", "ann")
+    del ann[RECORD]
+    ann.update(record, password="her-own-word")
+    site = build(scripted)
+    assert site.run(deploy_projects()).ok
+    assert site.run(deploy_projects()).changed == ()
+    assert (ann.password, len(cloud.items["login"])) == ("her-own-word", logins)
+
+
+def test_a_new_user_gets_the_record(scripted: Script, cloud: MemoryCloud) -> None:
+    """It does not contain the password."""
+    cloud.items["user"].clear()
+    assert build(scripted).run(deploy_projects()).ok
+    (ann,) = cloud.items["user"]
+    assert ann[RECORD] != ANNS_RECORD
+    assert ann[RECORD] == format_record(Secret(literal=ann.password), ann[RECORD].partition(":")[0])
+
+
+@pytest.mark.usefixtures("cloud")
+def test_a_user_has_one_password(scripted: Script) -> None:
+    """One of the two would be ignored."""
+    projects = {"shop": SHOP, "blog": {"cidr": "10.2.0.0/24", "users": {"ann": Secret(literal="another-word")}}}
+    site = scripted(cloud_fleet({}, {"cloud1": {"neutron": {"provider_networks": {"public": PUBLIC}, "projects": projects}}}))
+    assert "ann has different passwords in shop and blog" in site.refusal(bind(project, project="shop"))

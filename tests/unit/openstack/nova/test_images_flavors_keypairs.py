@@ -29,7 +29,10 @@ IMAGE, FLAVOR, KEYPAIR = bind(image, image="debian"), bind(flavor, flavor="small
 
 @pytest.fixture
 def cloud(monkeypatch: pytest.MonkeyPatch) -> MemoryCloud:
-    return MemoryCloud(monkeypatch)
+    cloud = MemoryCloud(monkeypatch)
+    cloud.effects["get"] = lambda path, **_: Mock(json=lambda: cloud.item("image", path.removeprefix("/images/")))
+    cloud.effects["update_image_properties"] = lambda image, **properties: image.update(properties)
+    return cloud
 
 
 @pytest.fixture
@@ -64,8 +67,8 @@ def test_an_image_for_ceph_is_converted(
 
 def test_a_kernel_is_not_offered_as_a_disk(scripted: Script, cloud: MemoryCloud, file: Path) -> None:
     """Horizon's list of boot sources leaves out the container formats aki and ari."""
-    cloud.effects["create_image"] = lambda name, container_format, **_: cloud.add(
-        "image", name, container=container_format, **UPLOADED
+    cloud.effects["create_image"] = lambda name, container_format, **more: cloud.add(
+        "image", name, container=container_format, **more, **UPLOADED
     )
     site = build(scripted, file, kernel=str(file), initrd=str(file))
     assert site.run(IMAGE, on=CLOUD).ok
@@ -77,7 +80,7 @@ def test_a_kernel_is_not_offered_as_a_disk(scripted: Script, cloud: MemoryCloud,
 def test_missing_parts_are_created_once(scripted: Script, cloud: MemoryCloud, file: Path) -> None:
     """The existing file is not downloaded again."""
     site = build(scripted, file, source="http://mirror.invalid/debian")
-    cloud.effects["create_image"] = lambda **_: cloud.add("image", "debian", **UPLOADED)
+    cloud.effects["create_image"] = lambda **sent: cloud.add("image", "debian", **sent, **UPLOADED)
     for task in (IMAGE, FLAVOR, KEYPAIR) * 2:
         assert site.run(task, on=CLOUD).ok
     assert [request.split()[0] for request in cloud.requests] == ["create_image", "create_flavor", "create_keypair"]
@@ -124,9 +127,7 @@ def test_only_different_properties_are_set(
     scripted: Script, cloud: MemoryCloud, file: Path, properties: dict[str, str], requests: list[str]
 ) -> None:
     """Other properties of the image stay."""
-    cloud.add("image", "debian", **UPLOADED)
-    cloud.effects["get"] = lambda *_, **__: Mock(json=lambda: {"hw_vif_model": "e1000", "owner": "admin"})
-    cloud.effects["update_image_properties"] = Mock()
+    cloud.add("image", "debian", **UPLOADED, hw_vif_model="e1000", owner="admin")
     assert build(scripted, file, properties=properties).run(IMAGE, on=CLOUD).ok
     assert [request.removeprefix("update_image_properties ") for request in cloud.requests] == requests
 
@@ -141,3 +142,27 @@ def test_a_wrong_download_does_not_become_the_image(scripted: Script, tmp_path: 
     site = build(scripted, tmp_path / "images/debian", source="http://mirror.invalid/debian", sha256="a" * 64)
     assert "but the inventory declares aaa" in reasons(site.run(bind(download_image, image="debian"), on=CLOUD))
     assert list((tmp_path / "images").iterdir()) == []
+
+
+@pytest.mark.parametrize("edit", [{"source": "http://mirror.invalid/next"}, {"file": "next"}])
+def test_another_source_is_refused(scripted: Script, cloud: MemoryCloud, file: Path, edit: dict[str, str]) -> None:
+    """An image of release 0.1.0 first gets the record of its source. With a checksum, the place does not matter."""
+    cloud.add("image", "debian", **UPLOADED)
+    declared = {"source": "http://mirror.invalid/debian"}
+    assert build(scripted, file, **declared).run(IMAGE, on=CLOUD).ok
+    assert build(scripted, file, **declared).run(IMAGE, on=CLOUD).changed == ()
+    edited = declared | edit
+    if "file" in edit:
+        edited["file"] = str(file.copy(file.with_name(edit["file"])))
+    assert "from another source or file" in build(scripted, file, **edited).refusal(IMAGE, on=CLOUD)
+    assert build(scripted, file, **edited, sha256=hashlib.sha256(CONTENT).hexdigest()).run(IMAGE, on=CLOUD).ok
+
+
+def test_edits_of_an_existing_image_are_not_ignored(scripted: Script, cloud: MemoryCloud, file: Path) -> None:
+    """A new command line takes effect. Another format, or the removal of the kernel, is refused."""
+    debian = cloud.add("image", "debian", **UPLOADED, kernel_id="debian-kernel", os_command_line="root=LABEL=a")
+    cloud.add("image", "debian-kernel", **UPLOADED)
+    assert build(scripted, file, kernel=str(file), kernel_cmdline="root=LABEL=A").run(IMAGE, on=CLOUD).ok
+    assert debian.os_command_line == "root=LABEL=A"
+    assert "unset --property kernel_id debian" in build(scripted, file).refusal(IMAGE, on=CLOUD)
+    assert "its format is 'raw'" in build(scripted, file, format="raw").refusal(IMAGE, on=CLOUD)
