@@ -17,7 +17,7 @@ _SIGNATURES = {
     "qcow2": (0, b"QFI\xfb"),
     "qed": (0, b"QED\0"),
     "vdi": (64, b"\x7f\x10\xda\xbe"),
-    "vhd": (0, b"conectix"),
+    "vhd": (0, b"conectix"),  # codespell:ignore
     "vhdx": (0, b"vhdxfile"),
     "vmdk": (0, b"KDMV"),
 }
