@@ -16,6 +16,7 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
 )
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress, load_balancers
 from nornir_stack.tasks.system.door import (
+    UNIT_FOLDER,
     drop_in_path,
     find_text,
     get_family,
@@ -27,7 +28,6 @@ from nornir_stack.tasks.system.door import (
 )
 
 UNIT = "nornir-stack-virtual-address.service"
-_UNITS = "/etc/systemd/system"
 PUBLIC_UNIT = "nornir-stack-public-address.service"
 ADDRESS_UNITS = (UNIT, PUBLIC_UNIT)
 _PROBE = read_script("virtual_ip.sh")
@@ -100,7 +100,7 @@ def _add_address(node: Node, address: str, unit: str, text: str) -> None:
 
 def _write_unit(node: Node, unit: str, text: str) -> bool:
     """Write the file of a unit, and return whether it changed."""
-    path = f"{_UNITS}/{unit}"
+    path = f"{UNIT_FOLDER}/{unit}"
     before = find_text(node, path)
     if before is not None and before != text:
         # Stop the unit before its file changes. Afterwards systemd does not know the old address.
@@ -110,7 +110,7 @@ def _write_unit(node: Node, unit: str, text: str) -> bool:
 
 def remove_address(node: Node, unit: str) -> None:
     """Remove the unit that adds an address, and with it the address."""
-    path = f"{_UNITS}/{unit}"
+    path = f"{UNIT_FOLDER}/{unit}"
     if has_file(node, path):
         node.change("systemctl", "disable", "--now", unit, idempotent=True)
         node.remove_file(path)

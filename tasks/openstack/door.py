@@ -12,7 +12,6 @@ lazy from nornir_stack.tasks.openstack.backups.checks import (
 )
 lazy from nornir_stack.tasks.openstack.backups.resources import (
     POOLS as CLOUD_POOLS,
-    CloudContents,
     Resource as CloudResource,
     cloud_contents,
     compute_ids,

@@ -35,7 +35,7 @@ from nornir_stack.tasks.site.backups.disks import list_disks, remove_disks, remo
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
 from nornir_stack.tasks.site.backups.integrity import unreadable_problems
-from nornir_stack.tasks.site.backups.resources import project_warnings, select_resources, unknown_disks
+from nornir_stack.tasks.site.backups.resources import unknown_disks
 from nornir_stack.tasks.site.backups.space import require_space
 from nornir_stack.tasks.site.backups.store import (
     SAVED_HOSTS,
@@ -172,8 +172,8 @@ def _choose_disks(run: Run, store: Store, controller: str) -> tuple[Sequence[Clo
     projects = cloud_settings(run.inventory, BackupSettings).projects
     existing = read_from(run, store.manager, list_disks, name="Ceph")
     contents = read_from(run, controller, cloud_contents, name="resources")
-    selected = select_resources(contents, projects)
-    run.warn(project_warnings(contents, projects))
+    selected = contents.select_resources(projects)
+    run.warn(contents.project_warnings(projects))
     if unknown := unknown_disks(contents.resources, existing):
         run.warn([f"Not saved, because the cloud does not know them: {', '.join(unknown)}. Remove them with `rbd remove`."])
     if left_out := [str(resource) for resource in contents.resources if resource not in selected]:

@@ -7,11 +7,10 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, read_script, sh
 from nornir_stack.tasks.networking.devices.interface_names import name_file
-from nornir_stack.tasks.system.door import UnitState, get_family, has_file, packages, service, write_own_file
+from nornir_stack.tasks.system.door import UNIT_FOLDER, UnitState, get_family, has_file, packages, service, write_own_file
 from nornir_stack.text import parse_pairs
 from nornir_stack.values import is_device_name
 
-_UNITS = "/etc/systemd/system"
 _OBSERVE = read_script("ovs_bridge.sh")
 _CREATE = read_script("ovs_bridge_create.sh")
 
@@ -79,7 +78,7 @@ def ovs_bridge(task: Task, *, bridge: str, ports: Sequence[str]) -> Result[OvsBr
     for path, text in boot_files(now, ports).items():
         write_own_file(node, path, text)
     unit = _unit_name(bridge)
-    if not has_file(node, f"{_UNITS}/multi-user.target.wants/{unit}"):
+    if not has_file(node, f"{UNIT_FOLDER}/multi-user.target.wants/{unit}"):
         node.change("systemctl", "enable", unit, idempotent=True)
     return node.result(lambda: _verify(node, now, ports))
 
@@ -179,7 +178,7 @@ def boot_files(now: OvsBridge, ports: Sequence[str]) -> dict[str, str]:
         "WantedBy=multi-user.target",
     ]
     names = [name_file(port, now.nics[port].mac) for port in ports if port in now.nics and now.nics[port].mac]
-    return {f"{_UNITS}/{_unit_name(now.name)}": "".join(f"{line}\n" for line in unit), **dict(names)}
+    return {f"{UNIT_FOLDER}/{_unit_name(now.name)}": "".join(f"{line}\n" for line in unit), **dict(names)}
 
 
 def _unit_name(bridge: str) -> str:

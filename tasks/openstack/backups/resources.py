@@ -1,6 +1,6 @@
 """The images, volumes and instances in the databases of the cloud, and their disks in Ceph."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -10,6 +10,7 @@ from nornir_stack import Node, Result
 from nornir_stack.tasks.openstack.ceph import pools
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.topology import get_topology
+from nornir_stack.text import did_you_mean
 
 POOLS = (pools.IMAGES, pools.VOLUMES, pools.INSTANCES)
 _PROJECTS = "SELECT id, name FROM project WHERE is_domain = 0"
@@ -59,6 +60,19 @@ class CloudContents:
 
     projects: tuple[str, ...]
     resources: tuple[Resource, ...]
+
+    def select_resources(self, projects: Literal["all"] | Sequence[str]) -> list[Resource]:
+        """Return all images, and the volumes and instances of these projects."""
+        names = self.projects if projects == "all" else projects
+        everything = projects == "all"  # also what a deleted project has left
+        return [resource for resource in self.resources if everything or resource.kind == "image" or resource.project in names]
+
+    def project_warnings(self, projects: Literal["all"] | Sequence[str]) -> list[str]:
+        """Name the selected projects that do not exist. The project that was meant is not saved."""
+        unknown = [] if projects == "all" else [name for name in projects if name not in self.projects]
+        return [
+            f"site_backup.projects: the cloud has no project {name!r}{did_you_mean(name, self.projects)}" for name in unknown
+        ]
 
 
 def cloud_contents(task: Task) -> Result[CloudContents]:
