@@ -8,7 +8,7 @@ from typing import Any, Literal, get_args, get_origin
 from nornir_stack.errors import UsageError
 from nornir_stack.results.task_result import function_name
 from nornir_stack.signatures import alternatives, signature_of, types_of
-from nornir_stack.values import WrittenNumber, parse_duration, parse_number, parse_switch, parse_whole_number
+from nornir_stack.value_parsers import WrittenNumber, parse_duration, parse_number, parse_switch, parse_whole_number
 lazy from nornir_stack.settings import Size
 
 type Duration = float

@@ -47,7 +47,7 @@ from pydantic_core import CoreSchema, core_schema
 
 from nornir_stack.errors import InventoryError
 from nornir_stack.validation import DataPath, ValidationProblem, list_keys, validate
-from nornir_stack.values import (
+from nornir_stack.value_parsers import (
     DEVICE_NAME,
     HOST_NAME,
     LAST_PORT,

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.values import parse_duration, parse_time
+from nornir_stack.value_parsers import parse_duration, parse_time
 
 _MINUTE, _HOUR, _DAY = 60, 3600, 86400
 _AGE = re.compile(r"[0-9]{1,5} ?d")  # only days: `6m` would be minutes, but mean months

@@ -13,7 +13,7 @@ from nornir_stack.redaction.spellings import MIN_LENGTH
 from nornir_stack.secret import Secret, is_reference
 from nornir_stack.signatures import without_alias
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import parse_whole_number
+from nornir_stack.value_parsers import parse_whole_number
 
 DataPath = tuple[str | int, ...]
 _MAX_LISTED_KEYS = 12

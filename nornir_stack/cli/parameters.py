@@ -19,7 +19,7 @@ from nornir_stack.secret import Secret
 from nornir_stack.settings import Size
 from nornir_stack.signatures import alternatives, signature_of, types_of, without_alias
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import is_invisible, parse_address, parse_number, parse_switch, parse_whole_number
+from nornir_stack.value_parsers import is_invisible, parse_address, parse_number, parse_switch, parse_whole_number
 
 _MANY = (
     list,

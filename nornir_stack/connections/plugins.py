@@ -19,7 +19,7 @@ from nornir.core.plugins.connections import CONNECTIONS_PLUGIN_PATH, ConnectionP
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
 from nornir_stack.signatures import signature_of
-from nornir_stack.values import parse_switch
+from nornir_stack.value_parsers import parse_switch
 lazy from nornir_stack.secret import Secret
 
 

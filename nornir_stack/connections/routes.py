@@ -10,7 +10,7 @@ from typing import Protocol
 from nornir.core.inventory import Defaults, Host
 
 from nornir_stack.paths import state_folder
-from nornir_stack.values import IPV4, as_address
+from nornir_stack.value_parsers import IPV4, as_address
 lazy from nornir_stack.settings import Route
 
 

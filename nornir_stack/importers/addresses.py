@@ -6,7 +6,7 @@ from typing import Any
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.roles import EVERYONE
 from nornir_stack.inventory.writer import InventoryData, to_host_names
-from nornir_stack.values import parse_host, parse_port
+from nornir_stack.value_parsers import parse_host, parse_port
 
 _HOST = re.compile(
     r"(?:(?P<name>[A-Za-z0-9][\w.-]*)=)?(?:(?P<user>\w[\w.-]*)@)?(?P<address>[A-Za-z0-9][\w.-]*|\[[0-9A-Fa-f:.]+\])(?::(?P<port>\d+))?",

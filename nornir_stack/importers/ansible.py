@@ -16,7 +16,7 @@ from nornir_stack.inventory.roles import EVERYONE, known_roles
 from nornir_stack.inventory.writer import InventoryData, format_yaml, to_host_names
 from nornir_stack.redaction.masking import redact_lines
 from nornir_stack.text import join_words
-from nornir_stack.values import parse_port
+from nornir_stack.value_parsers import parse_port
 
 # The later name wins, as in Ansible's ssh plugin.
 _LOGIN = {

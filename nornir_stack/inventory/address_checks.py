@@ -13,7 +13,7 @@ from nornir_stack.inventory.roles import Roles, has_role
 from nornir_stack.selection.selectors import role
 from nornir_stack.settings import AddressClaim, join_path
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 _GATEWAYS = role("router") | role("network") | role("hypervisor")  # hosts that can be the gateway of a network
 _HOSTNAME = ("hostname",)

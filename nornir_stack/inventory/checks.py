@@ -15,7 +15,7 @@ from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import EVERYONE, Roles, classes_of, has_role
 from nornir_stack.inventory.yaml_source import Source
 from nornir_stack.settings import Settings, validate_settings
-from nornir_stack.values import DNS_NAME
+from nornir_stack.value_parsers import DNS_NAME
 
 _WITH_PORT = re.compile(r"(?P<host>[\w.-]+|\[.+\]):(?P<port>\d+)")
 _HOST = re.compile(DNS_NAME)  # the name becomes the host's hostname

@@ -16,7 +16,7 @@ from nornir_stack.secret import Secret
 from nornir_stack.selection.peers import ALWAYS_PEERS
 from nornir_stack.settings import AbsolutePath, NonNegativeInt, PositiveInt, Text, matching
 from nornir_stack.text import did_you_mean, near_miss
-from nornir_stack.values import parse_switch
+from nornir_stack.value_parsers import parse_switch
 
 InterfaceName = Annotated[
     str,

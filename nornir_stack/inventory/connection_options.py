@@ -12,7 +12,7 @@ from nornir_stack.redaction.masking import is_secret_key
 from nornir_stack.secret import Secret
 from nornir_stack.settings import Port, Seconds, Text
 from nornir_stack.text import did_you_mean, near_miss
-from nornir_stack.values import parse_switch
+from nornir_stack.value_parsers import parse_switch
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -20,7 +20,7 @@ from nornir_stack.secret import Secret, is_reference
 from nornir_stack.selection.selectors import DeclaredGroups
 from nornir_stack.settings import Port, Text, join_path
 from nornir_stack.text import did_you_mean, near_miss
-from nornir_stack.values import parse_host, parse_port
+from nornir_stack.value_parsers import parse_host, parse_port
 
 # The keys under `data:` that the library reads.
 DataKeys = Collection[str]

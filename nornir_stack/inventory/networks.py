@@ -11,7 +11,7 @@ from nornir_stack import validation as schema
 from nornir_stack.errors import InventoryError
 from nornir_stack.settings import Address, Cidr, Device, Domain, Text
 from nornir_stack.validation import ValidationProblem
-from nornir_stack.values import IPV4
+from nornir_stack.value_parsers import IPV4
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -16,7 +16,7 @@ from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import InventoryError
 from nornir_stack.selection.selectors import ROLE_ENTRY_POINTS
 from nornir_stack.settings import AddressClaim, Settings, settings_of, validate_settings
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 EVERYONE = "everyone"
 ExtraSettings = Mapping[str, type[Settings] | Sequence[type[Settings]]]

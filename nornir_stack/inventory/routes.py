@@ -13,7 +13,7 @@ from nornir_stack.inventory.roles import declared_names
 from nornir_stack.selection.selectors import has_shell
 from nornir_stack.settings import Route
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 
 def add_routes(problems: ProblemList, settings: SettingsByHost) -> None:

@@ -16,7 +16,7 @@ from nornir_stack.inventory.roles import classes_of
 from nornir_stack.redaction.masking import MASK, redact, redact_lines
 from nornir_stack.secret import Secret
 from nornir_stack.settings import join_path, settings_of
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 # Wider than the rule of `inventory check`, because a needless mask does no harm.
 _SECRET_KEY = re.compile(r"pass|pwd?$|secret|token|keys?$|psk|credential|community", re.IGNORECASE)

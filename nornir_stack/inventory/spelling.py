@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from nornir_stack.text import near_miss
-from nornir_stack.values import is_invisible
+from nornir_stack.value_parsers import is_invisible
 
 _QUOTED_SECRET = re.compile(r"[\s\u201c\u201e\u2018\u201a\u00ab]*!?\s*secret\s+['\"]?(env|file|cmd):", re.IGNORECASE)
 _TYPOGRAPHIC_QUOTES = re.compile("[\u201c\u201e\u2018\u201a\u00ab].*[\u201c\u201d\u2018\u2019\u00bb]")

@@ -7,7 +7,7 @@ from typing import Any
 
 from ruamel.yaml.representer import RoundTripRepresenter, SafeRepresenter
 
-from nornir_stack.values import WrittenFloat, WrittenInt, WrittenNumber
+from nornir_stack.value_parsers import WrittenFloat, WrittenInt, WrittenNumber
 
 
 @cache

@@ -23,7 +23,7 @@ from nornir_stack.secret import Secret
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.text import format_size
 from nornir_stack.validation import DataPath
-from nornir_stack.values import as_written
+from nornir_stack.value_parsers import as_written
 
 _MERGE = "tag:yaml.org,2002:merge"
 _CORE = "tag:yaml.org,2002:"

@@ -13,7 +13,7 @@ from nornir_stack.errors import UsageError
 from nornir_stack.inventory.networks import read_networks
 from nornir_stack.paths import state_folder
 from nornir_stack.secret import Secret
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 # The packages in the lab's mirror, apart from their dependencies: all that our tasks may install.
 MIRRORED_PACKAGES = (

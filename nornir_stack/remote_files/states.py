@@ -5,7 +5,7 @@ import stat
 from dataclasses import dataclass, field, replace
 
 from nornir_stack.errors import UsageError
-from nornir_stack.values import parse_mode
+from nornir_stack.value_parsers import parse_mode
 
 DIFF_BYTES = 1 << 20  # of a larger file, only the state is read, unless its content is asked for
 LINK = "symbolic link"  # the kind in stat(1). Only a link that leads to nothing has it, since links are followed

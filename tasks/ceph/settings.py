@@ -17,7 +17,7 @@ from nornir_stack.settings import (
     address_from_hostname,
     matching,
 )
-from nornir_stack.values import IPV4
+from nornir_stack.value_parsers import IPV4
 
 CEPH = role("ceph")
 PORTS = ("3300/tcp", "6789/tcp", "6800-7568/tcp")  # Ceph's manual, "Network Configuration Reference"

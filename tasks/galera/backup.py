@@ -35,7 +35,7 @@ from nornir_stack.tasks.galera.backups.plan import (
     previous_label,
     rolling_targets,
 )
-from nornir_stack.tasks.galera.backups.run import install_tools, receive_backup, take_backup
+from nornir_stack.tasks.galera.backups.take_backup import install_tools, receive_backup, take_backup
 from nornir_stack.tasks.galera.backups.verify import delete_backups, remove_failed, remove_unfinished, verify_backup
 from nornir_stack.tasks.galera.check_schema import incomplete_backup_warnings, list_local_tables
 from nornir_stack.tasks.galera.compare_members import compare

@@ -27,4 +27,4 @@ lazy from nornir_stack.tasks.galera.steps.shutdown import (
     require_database_can_stop,
     stop_database,
 )
-lazy from nornir_stack.tasks.galera.steps.upkeep import MEMBER_UPKEEP
+lazy from nornir_stack.tasks.galera.steps.maintenance_hooks import MEMBER_UPKEEP

@@ -24,7 +24,7 @@ from nornir_stack.tasks.galera.backups.replay import (
 )
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import backup_places, first_replaceable, member_survey
-from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
+from nornir_stack.tasks.galera.backups.take_backup import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.storage.door import BACKUP_RUN_DIRECTORY
 

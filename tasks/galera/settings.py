@@ -35,7 +35,7 @@ from nornir_stack.tasks.galera.setup.provider_options import provider_problems
 from nornir_stack.tasks.galera.setup.refused_options import normalize_name, option_problems, option_warnings
 from nornir_stack.tasks.storage.door import BackupBucket
 from nornir_stack.tasks.system.door import Suite, Url, mariadb_notes
-from nornir_stack.values import IPV4
+from nornir_stack.value_parsers import IPV4
 
 Identifier = Annotated[str, matching(r"[A-Za-z0-9_$]{1,64}", "a plain name: up to 64 letters, digits, _ and $")]
 Setting = Annotated[str, matching(r"[A-Za-z0-9_-]+", "the name of a server setting")]

@@ -29,5 +29,5 @@ lazy from nornir_stack.tasks.loadbalancer.settings import (
     check_ports as health_check_ports,
     load_balancers,
 )
-lazy from nornir_stack.tasks.loadbalancer.upkeep import BALANCER_UPKEEP
+lazy from nornir_stack.tasks.loadbalancer.maintenance_hooks import BALANCER_UPKEEP
 lazy from nornir_stack.tasks.loadbalancer.virtual_ip import ADDRESS_UNITS as VIRTUAL_IP_UNITS

@@ -15,7 +15,7 @@ from nornir_stack.inventory import service_address
 from nornir_stack.tasks.loadbalancer.settings import Listener, LoadBalancer, backends_of, load_balancers
 from nornir_stack.tasks.system.door import metrics_clients, render_own_file
 from nornir_stack.text import did_you_mean, format_endpoint
-from nornir_stack.values import MYSQL_PORT, as_address
+from nornir_stack.value_parsers import MYSQL_PORT, as_address
 
 CONFIG = "/etc/haproxy/haproxy.cfg"
 CHROOT = "/var/lib/haproxy"

@@ -20,7 +20,7 @@ from nornir_stack.settings import (
     matching,
 )
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import HOST_NAME
+from nornir_stack.value_parsers import HOST_NAME
 
 LOADBALANCER = role("loadbalancer")
 ListenerName = Annotated[str, matching(r"[A-Za-z0-9_-]+", "a listener's name: letters, digits, _ and -")]

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 from pydantic import BeforeValidator, Field, Strict
 
 from nornir_stack.settings import Address, Device, Domain, check_network, matching
-from nornir_stack.values import AnyNetwork, parse_interface
+from nornir_stack.value_parsers import AnyNetwork, parse_interface
 
 
 def _interface(value: Any) -> Any:

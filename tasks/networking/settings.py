@@ -11,7 +11,7 @@ from nornir_stack.inventory import read_networks
 from nornir_stack.settings import AddressClaim, SettingsProblem, join_path
 from nornir_stack.tasks.networking.link_settings import DeclaredNetwork
 from nornir_stack.tasks.networking.planning.validation import networking_problems
-from nornir_stack.values import AnyAddress, as_address
+from nornir_stack.value_parsers import AnyAddress, as_address
 
 # Hosts of these roles may have the gateway's address of a network. So does the check of all other addresses.
 _GATEWAYS = role("router") | role("network") | role("hypervisor")

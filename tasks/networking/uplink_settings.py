@@ -14,7 +14,7 @@ from nornir_stack.tasks.networking.link_settings import AnyInterface, Link, Rout
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, is_virtual_ip
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import IPV4, IPV6, as_address
+from nornir_stack.value_parsers import IPV4, IPV6, as_address
 
 _LINK_LOCAL = IPv6Network("fe80::/64")  # the kernel gives each link this route
 UplinkMode = Literal["bridged", "routed", "proxy_arp", "nat"]

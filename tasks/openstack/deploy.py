@@ -45,9 +45,9 @@ from nornir_stack.tasks.openstack.security.certificates import trust_authority
 from nornir_stack.tasks.openstack.security.permissions import protect_files
 from nornir_stack.tasks.openstack.security.secret_record import record_secret, refuse_doubtful_new_secret
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
-from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
+from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller
+from nornir_stack.tasks.openstack.service_setup.install_service import deploy_service
 from nornir_stack.tasks.openstack.service_setup.node_packages import node_packages
-from nornir_stack.tasks.openstack.service_setup.service import deploy_service
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.swift.endpoint import proxy_problems

@@ -49,8 +49,8 @@ lazy from nornir_stack.tasks.openstack.topology import (
     cloud_secret,
     get_topology,
 )
-lazy from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
-lazy from nornir_stack.tasks.openstack.upkeep.instances import (
+lazy from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
+lazy from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import (
     NodePlan,
     empty_nodes,
     instances_run,
@@ -59,9 +59,9 @@ lazy from nornir_stack.tasks.openstack.upkeep.instances import (
     reboot_failed_instances,
     refill_nodes,
 )
-lazy from nornir_stack.tasks.openstack.upkeep.needs import CLOUD_UPKEEP
+lazy from nornir_stack.tasks.openstack.upkeep.maintenance_hooks import CLOUD_UPKEEP
 lazy from nornir_stack.tasks.openstack.upkeep.new_secret import apply_new_secret, check_secret_change
 lazy from nornir_stack.tasks.openstack.upkeep.purge import PURGE_HOSTS, purge_rows
-lazy from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy, redundant_machines, require_machine
-lazy from nornir_stack.tasks.openstack.upkeep.replacement import inspect_compute_node, require_new_machine
-lazy from nornir_stack.tasks.openstack.upkeep.status import report_status as report_cloud_status
+lazy from nornir_stack.tasks.openstack.status.redundancy import full_redundancy, redundant_machines, require_machine
+lazy from nornir_stack.tasks.openstack.upkeep.replace_compute_node import inspect_compute_node, require_new_machine
+lazy from nornir_stack.tasks.openstack.status.read_status import report_status as report_cloud_status

@@ -8,7 +8,7 @@ from pydantic import AfterValidator
 
 from nornir_stack import role
 from nornir_stack.settings import AbsolutePath, LargeSize, check_network, matching
-from nornir_stack.values import parse_interface
+from nornir_stack.value_parsers import parse_interface
 
 STORAGE = role("storage")
 

@@ -92,4 +92,4 @@ lazy from nornir_stack.tasks.system.systemd.services import (
     service_status,
 )
 lazy from nornir_stack.tasks.system.systemd.unit_files import UNIT_FOLDER, drop_in_path, write_drop_in, write_unit_file
-lazy from nornir_stack.tasks.system.upkeep import Finding, RoleState, Upkeep, unchecked_hosts
+lazy from nornir_stack.tasks.system.maintenance_hooks import Finding, RoleState, Upkeep, unchecked_hosts

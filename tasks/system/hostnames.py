@@ -11,7 +11,7 @@ from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_r
 from nornir_stack.inventory import declared_names
 from nornir_stack.tasks.system.settings import System
 from nornir_stack.text import format_diff
-from nornir_stack.values import as_address, is_host_name
+from nornir_stack.value_parsers import as_address, is_host_name
 
 BEGIN = "# BEGIN nornir-stack: names of the inventory"
 END = "# END nornir-stack"

@@ -10,7 +10,7 @@ from typing import Annotated, ClassVar
 from pydantic import AfterValidator, BeforeValidator
 
 from nornir_stack.settings import Address, HostName, OptionValue, Text, matching
-from nornir_stack.values import parse_host
+from nornir_stack.value_parsers import parse_host
 
 # No quote, because apt's files have the URL in quotes.
 _URL_PATH = r"/[\w.~:/?\[\]@!$&()*+,;=%-]*"

@@ -55,7 +55,7 @@ from nornir_stack.tasks.vm.uplinks.firewall_rules import (
     rules,
 )
 from nornir_stack.tasks.vm.uplinks.proxy_arp import is_limited, proxy_arp_interfaces, set_proxy_arp, start_lines, stop_lines
-from nornir_stack.values import IPV4
+from nornir_stack.value_parsers import IPV4
 
 # Hosts have files of these names. New names would leave the old rules loaded.
 RULES = "/etc/nornir-stack/external.nft"

@@ -28,7 +28,7 @@ from nornir_stack.tasks.networking.door import NetworkSettings, UplinkSettings
 from nornir_stack.tasks.system.door import PublicKey
 from nornir_stack.tasks.vm.guest.naming import DISK_NAME, RESERVED_DISKS, is_nova_name, mac_of, volume_of
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 HYPERVISORS, VMS = role("hypervisor"), role("vm")
 

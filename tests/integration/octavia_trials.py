@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack.chains.chain import Chain
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import role
-from nornir_stack.tasks.openstack.neutron.projects import project
+from nornir_stack.tasks.openstack.neutron.projects_and_quotas import project
 from nornir_stack.tasks.openstack.octavia.load_balancers import deploy_load_balancers, load_balancer
 from tests.integration.cloud_lab import asked, well
 

@@ -12,7 +12,7 @@ dangerous:
   tasks/galera/backups/catalog.py:
     danger: Names the folder in which backups are deleted.
     tests: [tests/unit/galera/test_backup_guards.py]
-  tasks/galera/backups/run.py:
+  tasks/galera/backups/take_backup.py:
     danger: Desyncs a member, and writes a copy of its data.
     tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py]
   tasks/galera/backups/verify.py:

@@ -20,19 +20,19 @@ dangerous:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
       - tests/unit/chains/test_cluster.py
-  tasks/galera/steps/upkeep.py:
+  tasks/galera/steps/maintenance_hooks.py:
     danger: Drains, stops and restarts a member for its upgrade.
     tests:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
       - tests/unit/maintenance/test_in_turn.py
       - tests/unit/maintenance/test_check_health.py
-  tasks/loadbalancer/upkeep.py:
+  tasks/loadbalancer/maintenance_hooks.py:
     danger: Stops keepalived for an upgrade.
     tests:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
-  tasks/openstack/upkeep/needs.py:
+  tasks/openstack/upkeep/maintenance_hooks.py:
     danger: Decides whether a host of a cloud reboots without a question.
     tests:
       - tests/unit/maintenance/test_outage.py
@@ -75,7 +75,7 @@ dangerous:
     danger: Remembers what was stopped, and installs a unit that runs at boot.
     tests:
       - tests/unit/maintenance/test_outage.py
-  tasks/openstack/upkeep/instances.py:
+  tasks/openstack/upkeep/stop_and_start_instances.py:
     danger: Stops instances.
     tests:
       - tests/unit/maintenance/test_in_turn.py

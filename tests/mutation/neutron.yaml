@@ -21,7 +21,7 @@ dangerous:
     tests:
       - tests/unit/openstack/neutron/test_deploy_networks.py
       - tests/unit/openstack/neutron/test_network_node.py
-  tasks/openstack/neutron/projects.py:
+  tasks/openstack/neutron/projects_and_quotas.py:
     danger: Overwrites gateways, name servers and quotas, and opens ports.
     tests: [tests/unit/openstack/neutron/test_deploy_projects.py]
   tasks/openstack/neutron/agents.py:

@@ -23,7 +23,7 @@ dangerous:
   tasks/openstack/backups/restore.py:
     danger: Stops nova-compute.
     tests: [tests/unit/site/test_restore.py]
-  tasks/openstack/upkeep/replacement.py:
+  tasks/openstack/upkeep/replace_compute_node.py:
     danger: Starts the instances of a lost machine on its successor.
     tests: [tests/unit/site/test_replace_machine.py]
   tasks/openstack/upkeep/new_secret.py:
@@ -240,7 +240,7 @@ dangerous:
     tests:
       - tests/unit/openstack/service_setup/test_deploy_steps.py
       - tests/unit/openstack/keystone/test_register.py
-  tasks/openstack/service_setup/service.py:
+  tasks/openstack/service_setup/install_service.py:
     danger: Overwrites the options of a service, migrates its databases, and restarts it.
     tests:
       - tests/unit/openstack/service_setup/test_deploy_steps.py
@@ -276,7 +276,7 @@ dangerous:
       - tests/unit/openstack/test_cloud_shape.py
       - tests/unit/openstack/test_firewall.py
       - tests/unit/openstack/test_deploy.py
-  tasks/openstack/service_setup/existing_cloud.py:
+  tasks/openstack/service_setup/inspect_controller.py:
     danger: Refuses names and secrets with which the services would no longer reach each other.
     tests:
       - tests/unit/openstack/test_cloud_shape.py

@@ -10,7 +10,7 @@ from nornir_stack.cli.parameters import arguments, parameters
 from nornir_stack.cli.registry import entries
 from nornir_stack.signatures import signature_of
 from nornir_stack.tasks import system
-from nornir_stack.values import as_written
+from nornir_stack.value_parsers import as_written
 from tests.unit.fleets import fleet
 from tests.unit.system.test_people import ACCOUNTS
 

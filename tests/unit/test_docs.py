@@ -20,7 +20,7 @@ from nornir_stack.cli.options.parser import build
 from nornir_stack.cli.parameters import arguments, parameters
 from nornir_stack.inventory.json_schema import inventory_schema
 from nornir_stack.inventory.yaml_source import read_source
-from nornir_stack.tasks.galera.backups.windows import describe_windows
+from nornir_stack.tasks.galera.backups.restorable_times import describe_windows
 from tests import ROOT
 from tests.integration.shown_output import shown_blocks, unprinted_lines
 from tests.unit.inventory.test_json_schema import plain

@@ -25,11 +25,11 @@ ORDER = """
     connections.libvirt  connections.mongodb  connections.mysql  connections.netmiko  connections.openstack
     connections.port_probe  connections.tempest  connections.client
     node  arguments  results  rollback  connections  changes  remote_files  settings  validation  selection  commands
-    entry_points  paths  caching  signatures  stored_formats  text  values  secret  errors  redaction  quick_exit  exit_codes  faces
+    entry_points  paths  caching  signatures  stored_formats  text  value_parsers  secret  errors  redaction  quick_exit  exit_codes  faces
 """.split()  # noqa: SIM905  the lines show the layers
 # The same for the files and folders of tasks/openstack, so that no two folders import each other.
 OPENSTACK = """
-    verification  renew_certificates  backups  audit  upkeep  installation  deploy  service_setup  proxies  rabbitmq  packstack
+    verification  renew_certificates  backups  audit  upkeep  status  installation  deploy  service_setup  proxies  rabbitmq  packstack
     ceilometer  gnocchi  horizon  octavia  nova  cinder  neutron  swift  keystone  firewall  existing  mariadb  security  hosts
     service_probe  api  config  topology  declared  services  ceph  settings
 """.split()  # noqa: SIM905  as ORDER
@@ -46,7 +46,7 @@ PUBLIC = {
     "settings",
     "stored_formats",
     "text",
-    "values",
+    "value_parsers",
 }
 # The rounds in which Galera starts its members use `Plan`, which is not public.
 INTERNAL_PLAN = ("tasks.galera.steps.stages", "execution.chain_parts")

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from nornir_stack.errors import UsageError
 from nornir_stack.tasks.site.settings import DEFAULT_FOLDER
-from nornir_stack.values import as_address, is_host_name
+from nornir_stack.value_parsers import as_address, is_host_name
 
 _FOLDER = re.compile(r"(?:(?P<address>[A-Za-z0-9][A-Za-z0-9.-]*):)?(?P<folder>(?:/[\w.-]+)+)/?", re.ASCII)
 _BUCKET = re.compile(r"(?P<scheme>https?://)(?P<key>[\w-]+)@(?P<server>[\w.:-]+)/(?P<bucket>[a-z0-9][a-z0-9.-]+)/?", re.ASCII)

@@ -13,7 +13,7 @@ from nornir_stack.cli.init.backup_place import describe_backup_place
 from nornir_stack.cli.init.three_machines import Hypervisor
 from nornir_stack.cli.output import print_line
 from nornir_stack.lab.keys import create_key_pair, create_password
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 lazy from nornir_stack.cli.init.questions import CloudMachine
 
 FILES = ("hosts.yaml", "groups.yaml", "defaults.yaml", "clouds.yaml")

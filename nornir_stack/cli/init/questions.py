@@ -31,7 +31,7 @@ from nornir_stack.tasks.vm.disks.planned_files import FIRST_SPACE
 from nornir_stack.tasks.vm.hypervisor.capacity import SIZES_BY_ROLE
 from nornir_stack.tasks.vm.hypervisor.kvm import describe_kvm_problem
 from nornir_stack.text import shorten_list
-from nornir_stack.values import as_address, is_device_name, is_host_name
+from nornir_stack.value_parsers import as_address, is_device_name, is_host_name
 
 # Groups and hosts of the templates. A machine may have the name of a group.
 _TAKEN_HOST_NAMES = ("control1", "control2", "control3", "instance1", "backups", EVERYONE)

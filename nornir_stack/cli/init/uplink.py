@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 from nornir_stack.errors import UsageError
 from nornir_stack.tasks.system.firewalls.deny_tables import PRIVATE_RANGES
-from nornir_stack.values import parse_network
+from nornir_stack.value_parsers import parse_network
 lazy from nornir_stack.importers.machine import Machine
 
 _MIN_BLOCK = 8  # network, gateway, virtual IP, router, broadcast, and some for instances

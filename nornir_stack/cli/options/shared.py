@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import partial
 
 from nornir_stack.cli.completion import complete_folders, complete_limit
-lazy from nornir_stack.values import parse_duration, parse_whole_number
+lazy from nornir_stack.value_parsers import parse_duration, parse_whole_number
 
 type Commands = argparse._SubParsersAction[argparse.ArgumentParser]  # noqa: SLF001  argparse has no public name for it
 

@@ -16,8 +16,8 @@ from nornir_stack.tasks.galera.backups.binlogs import next_binlog
 from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access, require_password
 from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest, read_store
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password
-from nornir_stack.tasks.galera.backups.run import transfer_address
 from nornir_stack.tasks.galera.backups.streams import STREAM_FORMAT, Stream
+from nornir_stack.tasks.galera.backups.take_backup import transfer_address
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_last_member
 from nornir_stack.tasks.storage.door import new_tls_identity

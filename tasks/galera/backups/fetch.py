@@ -11,7 +11,7 @@ from nornir_stack.tasks.galera.backups.bucket import download_files, install_rcl
 from nornir_stack.tasks.galera.backups.catalog import BUCKETS, DATA, PLAIN_BUCKET, cluster_folder
 from nornir_stack.tasks.galera.backups.encryption import DECRYPT, with_password
 from nornir_stack.tasks.galera.backups.recovery import Recovery
-from nornir_stack.tasks.galera.backups.run import install_tools, transfer_address
+from nornir_stack.tasks.galera.backups.take_backup import install_tools, transfer_address
 from nornir_stack.tasks.galera.member.observe import find_datadir, read_member
 from nornir_stack.tasks.storage.door import (
     DAY_SECONDS,

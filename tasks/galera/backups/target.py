@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from nornir_stack import UsageError
 from nornir_stack.text import format_utc
-from nornir_stack.values import parse_time as parse_datetime
+from nornir_stack.value_parsers import parse_time as parse_datetime
 
 LATEST = "latest"
 _POSITION = re.compile(r"(?:([0-9a-f-]{36}):)?([0-9]{1,18})")

@@ -16,7 +16,7 @@ from nornir_stack.tasks.galera.setup.accounts import read_first_value, sync_user
 from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, require_known_format
 from nornir_stack.tasks.loadbalancer.door import load_balancers
 from nornir_stack.text import url_host
-from nornir_stack.values import MYSQL_PORT
+from nornir_stack.value_parsers import MYSQL_PORT
 
 USER = "nornir_stack_heartbeat"
 _TABLE, _LOGIN = f"{SCHEMA}.heartbeat", f"{SCHEMA}.heartbeat_login"

@@ -21,7 +21,7 @@ from nornir_stack import (
     read_script,
     sh,
 )
-from nornir_stack.tasks.galera.backups.run import UNIT as BACKUP_UNIT
+from nornir_stack.tasks.galera.backups.take_backup import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.disk_space import stale_sst_message
 from nornir_stack.tasks.galera.member.inspection import inspect_member

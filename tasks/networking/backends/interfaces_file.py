@@ -18,7 +18,7 @@ from nornir_stack.tasks.networking.planning.link_order import heir, is_outside
 from nornir_stack.tasks.networking.planning.validation import is_gateway_reachable
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
-from nornir_stack.values import AnyAddress
+from nornir_stack.value_parsers import AnyAddress
 
 MAIN_FILE = "/etc/network/interfaces"
 OUR_FILE = "/etc/network/interfaces.d/nornir-stack"

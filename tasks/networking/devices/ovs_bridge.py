@@ -9,7 +9,7 @@ from nornir_stack import Node, RefusedError, Result, UsageError, parses_argument
 from nornir_stack.tasks.networking.devices.interface_names import name_file
 from nornir_stack.tasks.system.door import UNIT_FOLDER, UnitState, get_family, has_file, packages, service, write_own_file
 from nornir_stack.text import parse_pairs
-from nornir_stack.values import is_device_name
+from nornir_stack.value_parsers import is_device_name
 
 _OBSERVE = read_script("ovs_bridge.sh")
 _CREATE = read_script("ovs_bridge_create.sh")

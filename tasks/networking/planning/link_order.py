@@ -7,7 +7,7 @@ from nornir_stack.tasks.networking.link_settings import Link, Route, Rule
 from nornir_stack.tasks.networking.planning.validation import OVS_KINDS
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
-from nornir_stack.values import AnyAddress
+from nornir_stack.value_parsers import AnyAddress
 
 
 def with_implicit_links(settings: NetworkSettings) -> NetworkSettings:

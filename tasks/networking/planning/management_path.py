@@ -11,7 +11,7 @@ from nornir_stack.tasks.networking.planning.link_order import heir, master_of, w
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.applied_state import AppliedState
 from nornir_stack.tasks.networking.state.observe import NetworkState
-from nornir_stack.values import IPV6
+from nornir_stack.value_parsers import IPV6
 
 
 def management_link(now: NetworkState) -> str:

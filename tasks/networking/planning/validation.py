@@ -7,7 +7,7 @@ from nornir_stack.inventory import Network, reserved_addresses
 from nornir_stack.settings import SettingsProblem, join_path
 from nornir_stack.tasks.networking.link_settings import AnyInterface, DeclaredNetwork, Link, Route
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import AnyAddress, AnyNetwork
+from nornir_stack.value_parsers import AnyAddress, AnyNetwork
 
 Problems = Iterator[tuple[tuple[str | int, ...], str]]
 

@@ -11,7 +11,7 @@ from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, pars
 from nornir_stack.tasks.networking.link_settings import AnyInterface
 from nornir_stack.tasks.networking.planning.dns import NO_DNS, DnsConfig, parse_dns
 from nornir_stack.tasks.networking.settings import NetworkSettings
-from nornir_stack.values import IPV4, AnyAddress, AnyNetwork
+from nornir_stack.value_parsers import IPV4, AnyAddress, AnyNetwork
 
 _OBSERVE = read_script("observe.sh")
 _MIN_PREFIX = 8  # a larger network is a default route, which a VPN splits in two

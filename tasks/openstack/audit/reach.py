@@ -17,7 +17,7 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
 from nornir_stack.tasks.system.door import PRIVATE_RANGES, Finding
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, HypervisorSettings, VmSettings
-from nornir_stack.values import IPV4, AnyNetwork
+from nornir_stack.value_parsers import IPV4, AnyNetwork
 
 _INSTANCES, _THIS_MACHINE = "the network of instances", "this machine"
 

@@ -7,9 +7,9 @@ from nornir.core.inventory import Inventory
 from nornir_stack import Run, Selector, hosts, join_words
 from nornir_stack.tasks.openstack.existing.shape import check_shape
 from nornir_stack.tasks.openstack.security.secret_record import check_secret
+from nornir_stack.tasks.openstack.status.redundancy import is_one_spare_machine
 from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, get_topology
-from nornir_stack.tasks.openstack.upkeep.redundancy import is_one_spare_machine
 
 
 def check_saved_cloud(run: Run, controllers: Selector) -> None:

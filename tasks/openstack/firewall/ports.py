@@ -22,7 +22,7 @@ from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, Topology, get_topology
 from nornir_stack.tasks.storage.door import TRANSFER_PORT
-from nornir_stack.values import MYSQL_PORT, AnyNetwork
+from nornir_stack.value_parsers import MYSQL_PORT, AnyNetwork
 
 Address = IPv4Address | IPv6Address
 DATABASE_HOSTS = CLOUD_DB | CLOUD_BALANCERS

@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, Result, UsageError, parses_arguments
 from nornir_stack.text import format_days, format_diff
-from nornir_stack.values import parse_duration
+from nornir_stack.value_parsers import parse_duration
 
 _URL = "/v1/archive_policy"
 _HTTP_ERRORS = 400

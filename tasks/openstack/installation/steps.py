@@ -18,7 +18,7 @@ from nornir_stack.tasks.openstack.nova.create_instances import deploy_instances
 from nornir_stack.tasks.openstack.nova.instances.declared import declared_instances
 from nornir_stack.tasks.openstack.nova.instances.images_flavors_keypairs import download_image
 from nornir_stack.tasks.openstack.security.secret_record import refuse_doubtful_new_secret
-from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
+from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, STORAGE

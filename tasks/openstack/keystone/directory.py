@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 
 from nornir_stack import Node, RefusedError, Secret, read_script, sh
 from nornir_stack.tasks.openstack.keystone.settings import LdapDomain
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 _TRY_DIRECTORY = read_script("try_directory.sh")
 _NO_CONNECTION = frozenset({"SERVER_DOWN", "CONNECT_ERROR", "TIMEOUT"})

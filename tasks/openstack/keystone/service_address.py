@@ -6,7 +6,7 @@ from ipaddress import ip_interface
 from nornir_stack import RefusedError, Survey, UsageError, join_words
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, parse_base_url
 from nornir_stack.tasks.openstack.service_probe import HostServices, ListeningService, reachable_addresses
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 
 def find_base_url(kind: str, old: str, hosts: Survey[HostServices], address: str) -> BaseUrl:

@@ -5,8 +5,8 @@ from .delete_network import delete_network as delete_network
 from .deploy import deploy_networks as deploy_networks
 from .deploy import deploy_projects as deploy_projects
 from .ml2_config import ml2_config as ml2_config
-from .projects import ProjectResult as ProjectResult
-from .projects import project as project
+from .projects_and_quotas import ProjectResult as ProjectResult
+from .projects_and_quotas import project as project
 from .provider_networks import NetworkState as NetworkState
 from .provider_networks import bridges as bridges
 from .provider_networks import provider_network as provider_network

@@ -10,7 +10,7 @@ from nornir_stack.tasks.openstack.hosts.turns import take_turns
 from nornir_stack.tasks.openstack.neutron.agents import agent_status, bridge_mapping_problems, switch_agent
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.neutron.ml2_config import ml2_config
-from nornir_stack.tasks.openstack.neutron.projects import project
+from nornir_stack.tasks.openstack.neutron.projects_and_quotas import project
 from nornir_stack.tasks.openstack.neutron.provider_networks import bridges, provider_network
 from nornir_stack.tasks.openstack.service_probe import service_status, services_not_answering
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK

@@ -14,7 +14,7 @@ from pydantic import BeforeValidator, Strict
 
 from nornir_stack import Line, Secret, UsageError
 from nornir_stack.text import did_you_mean
-from nornir_stack.values import parse_port
+from nornir_stack.value_parsers import parse_port
 
 LISTS = Path(__file__).parent / "lists"
 _GENERATED = "?"

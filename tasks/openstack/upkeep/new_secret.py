@@ -12,7 +12,7 @@ from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems
 from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys, share_newest_keys
 from nornir_stack.tasks.openstack.security.secret_record import check_secret, record_secret
-from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
+from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller
 from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.swift.proxy import UNITS as PROXY_UNITS

@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.proxies.access_files import access_folder
 from nornir_stack.tasks.openstack.services.topology_values import VirtualIps
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.site.conversion.old_cloud import OldCloud
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 DATADIR = "/var/lib/mysql"  # of Debian's MariaDB. Galera takes the data over where they are
 _PLACEHOLDERS = ("FREE_ADDRESS", "ANOTHER_FREE_ADDRESS")

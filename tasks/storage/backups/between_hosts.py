@@ -16,7 +16,7 @@ from cryptography.x509.oid import NameOID
 from nornir_stack import Node, Secret, read_script, sh
 from nornir_stack.tasks.storage.backups.transient_unit import RUN_DIRECTORY, TLS_FILE, run_transient_unit
 from nornir_stack.text import url_host
-from nornir_stack.values import as_address
+from nornir_stack.value_parsers import as_address
 
 PORT = 4569
 COMMON_NAME = "nornir-stack-backup"

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from nornir_stack import UsageError
-from nornir_stack.values import parse_duration
+from nornir_stack.value_parsers import parse_duration
 
 LABEL_TIME = "%Y%m%dT%H%M%SZ"  # in UTC, so that the names of backups sort by time
 _DAY = 86400

@@ -22,7 +22,7 @@ from nornir_stack.tasks.system.firewalls.rules import (
     merge_ranges,
     overlaps,
 )
-from nornir_stack.values import IPV4, IPV6
+from nornir_stack.value_parsers import IPV4, IPV6
 
 PROGRAMS = {IPV4: "iptables", IPV6: "ip6tables"}
 _REJECTING = {"DROP", "REJECT", "RETURN", "QUEUE", "NFQUEUE", "TARPIT"}

@@ -27,7 +27,7 @@ from nornir_stack.tasks.system.firewalls.rules import (
     merge_ranges,
     overlaps,
 )
-from nornir_stack.values import IPV4, IPV6
+from nornir_stack.value_parsers import IPV4, IPV6
 
 # No include of others reads this folder. Their wildcards would load our file before the chains that it needs.
 DROP_IN = "/etc/nornir-stack/nftables/{}.nft"

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from nornir_stack import UsageError
-from nornir_stack.values import IPV4, IPV6, LAST_PORT, AnyNetwork, parse_network
+from nornir_stack.value_parsers import IPV4, IPV6, LAST_PORT, AnyNetwork, parse_network
 
 Ranges = tuple[tuple[int, int], ...]  # sorted, with both ends included, without overlaps
 

@@ -7,7 +7,7 @@ from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.system.firewalls import iptables, nftables, ufw
 from nornir_stack.tasks.system.firewalls.rules import InputChain, RuleSet, list_openings
 from nornir_stack.text import parse_pairs
-from nornir_stack.values import IPV4, IPV6
+from nornir_stack.value_parsers import IPV4, IPV6
 
 _PROBE = sh(read_script("probe.sh"), label="read the firewall")
 _POLICY = 'firewall-cmd --policy="nornir-$1" --list-rich-rules 2>/dev/null || echo absent'

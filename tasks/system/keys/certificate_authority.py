@@ -15,7 +15,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from nornir_stack import Node, Secret
 from nornir_stack.tasks.system.files.own_files import write_own_file
 from nornir_stack.tasks.system.probes.present_state import find_text
-from nornir_stack.values import as_address, parse_network
+from nornir_stack.value_parsers import as_address, parse_network
 
 RENEWAL = timedelta(days=30)  # at the latest. A certificate is renewed in the last quarter of its life
 _CLOCK_ERROR = timedelta(days=1)  # of a host

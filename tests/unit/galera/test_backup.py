@@ -21,7 +21,7 @@ from nornir_stack.tasks.galera.backup import (
     plan_aftercare,
     plan_backup_before_change,
 )
-from nornir_stack.tasks.galera.backups import run as backup_take
+from nornir_stack.tasks.galera.backups import take_backup as backup_take
 from nornir_stack.tasks.galera.backups.bucket import copies_folder
 from nornir_stack.tasks.galera.backups.catalog import (
     FOLDER,

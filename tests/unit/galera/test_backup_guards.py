@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.backups.catalog import FOLDER
 from nornir_stack.tasks.galera.backups.encryption import password_id
 from nornir_stack.tasks.galera.backups.observe import has_site_backup
 from nornir_stack.tasks.galera.backups.plan import choose_source
-from nornir_stack.tasks.galera.backups.run import install_tools, take_backup
+from nornir_stack.tasks.galera.backups.take_backup import install_tools, take_backup
 from nornir_stack.tasks.galera.backups.verify import delete_backups
 from tests.unit.fleets import fleet
 from tests.unit.galera.backed_up_cluster import (

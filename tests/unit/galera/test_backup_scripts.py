@@ -7,7 +7,15 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.galera.backups import binlog_stream, bucket, fetch, replay, restore_observe, restore_run, run, verify
+from nornir_stack.tasks.galera.backups import (
+    binlog_stream,
+    bucket,
+    fetch,
+    replay,
+    restore_observe,
+    restore_run,
+    verify,
+)
 from nornir_stack.tasks.galera.restore_database import _COPY
 from tests import ROOT
 from tests.unit.script_shell import Shell

@@ -13,10 +13,10 @@ from nornir_stack.tasks.galera.backups.bucket import has_other_password
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, separate_foreign
 from nornir_stack.tasks.galera.backups.lineage import timeline_problems
 from nornir_stack.tasks.galera.backups.plan import expired_backups
+from nornir_stack.tasks.galera.backups.restorable_times import find_windows
 from nornir_stack.tasks.galera.backups.restore_plan import RestorePlan, RestoreRequest, decide_restore
 from nornir_stack.tasks.galera.backups.streams import Stream
 from nornir_stack.tasks.galera.backups.target import Target
-from nornir_stack.tasks.galera.backups.windows import find_windows
 from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import FULL, NOW, WELL, shelf
 from tests.unit.galera.test_restore import EMPTY, LATEST, seen

@@ -9,9 +9,9 @@ from nornir_stack.errors import ConnectError, RefusedError
 from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.galera.steps.upkeep import rejoin_problems
+from nornir_stack.tasks.galera.steps.maintenance_hooks import rejoin_problems
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
-from nornir_stack.tasks.loadbalancer.upkeep import balancer_state, virtual_ip_blockers
+from nornir_stack.tasks.loadbalancer.maintenance_hooks import balancer_state, virtual_ip_blockers
 from nornir_stack.tasks.maintenance.patching import upgrade_host
 from nornir_stack.tasks.maintenance.patching.plan import (
     manual_work_warnings,
@@ -21,7 +21,7 @@ from nornir_stack.tasks.maintenance.patching.plan import (
 )
 from nornir_stack.tasks.maintenance.patching.state import PatchState, PendingUpdates, parse_patch_state
 from nornir_stack.tasks.maintenance.patching.steps import patch_host, service_problems
-from nornir_stack.tasks.system.upkeep import RoleState
+from nornir_stack.tasks.system.maintenance_hooks import RoleState
 from tests.unit.waiting import waiting_node
 
 NEWER = ("openssl 3.0.15",)

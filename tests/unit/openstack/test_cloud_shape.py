@@ -30,7 +30,7 @@ from nornir_stack.tasks.openstack.rabbitmq.cluster import (
     prepare_rabbitmq,
     with_erlang_options,
 )
-from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
+from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller
 from nornir_stack.tasks.openstack.services import glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file

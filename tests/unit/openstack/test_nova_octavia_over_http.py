@@ -11,7 +11,7 @@ from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import role
-from nornir_stack.tasks.openstack.neutron import projects
+from nornir_stack.tasks.openstack.neutron import projects_and_quotas as projects
 from nornir_stack.tasks.openstack.nova.manage_nodes import drain_node
 from nornir_stack.tasks.openstack.nova.nodes.deregister import deregister_node
 from nornir_stack.tasks.openstack.nova.nodes.migrate import clear_forced_down, enable_node, evacuate_instances

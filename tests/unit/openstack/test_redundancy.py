@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import hosts, survey
-from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, get_layout
-from nornir_stack.tasks.openstack.upkeep import redundancy
-from nornir_stack.tasks.openstack.upkeep.redundancy import (
+from nornir_stack.tasks.openstack.status import redundancy
+from nornir_stack.tasks.openstack.status.redundancy import (
     DATABASE,
     GATEWAYS,
     MESSAGES,
@@ -20,6 +19,7 @@ from nornir_stack.tasks.openstack.upkeep.redundancy import (
     HostParts,
     host_parts,
 )
+from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, get_layout
 from tests.unit.maintenance.models import with_drained
 from tests.unit.scripted import Reply
 from tests.unit.site.three_machines import open_cloud

@@ -20,7 +20,7 @@ from nornir_stack.tasks.openstack.security.secret_record import (
     record_secret,
     refuse_doubtful_new_secret,
 )
-from nornir_stack.tasks.openstack.service_setup.existing_cloud import inspect_controller
+from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site import change_secret

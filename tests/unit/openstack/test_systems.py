@@ -15,7 +15,7 @@ from nornir_stack.tasks.openstack.neutron.agents import network_node
 from nornir_stack.tasks.openstack.nova import manage_nodes as nodes
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, list_compute_nodes
-from nornir_stack.tasks.openstack.service_setup.service import deploy_service
+from nornir_stack.tasks.openstack.service_setup.install_service import deploy_service
 from nornir_stack.tasks.openstack.swift.storage import storage_node
 from nornir_stack.tasks.site.deploy_cloud import deploy_cloud
 from tests.unit.fleets import fleet

@@ -23,12 +23,12 @@ from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, Com
 from nornir_stack.tasks.openstack.proxies.haproxy import api_proxy, render_config
 from nornir_stack.tasks.openstack.services import nova
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
+from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
+from nornir_stack.tasks.openstack.status.read_status import ApiAnswer, check_apis
+from nornir_stack.tasks.openstack.status.redundancy import HostParts, host_parts, list_parts
+from nornir_stack.tasks.openstack.status.verdict import Part, describe_cloud, part_problems
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.openstack.upkeep.cloud_parts import Part, describe_cloud, part_problems
-from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
-from nornir_stack.tasks.openstack.upkeep.redundancy import HostParts, host_parts, list_parts
-from nornir_stack.tasks.openstack.upkeep.status import ApiAnswer, check_apis
 from nornir_stack.tasks.site.status import status
 from nornir_stack.tasks.system.sysctl import sysctl
 from tests.unit.cli.clouds import init_cloud

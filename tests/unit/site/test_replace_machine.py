@@ -17,8 +17,8 @@ from nornir_stack.tasks.openstack.nova.manage_nodes import add_node
 from nornir_stack.tasks.openstack.nova.nodes.identity import has_identity
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
-from nornir_stack.tasks.openstack.upkeep import instances
-from nornir_stack.tasks.openstack.upkeep.redundancy import full_redundancy
+from nornir_stack.tasks.openstack.status.redundancy import full_redundancy
+from nornir_stack.tasks.openstack.upkeep import stop_and_start_instances as instances
 from nornir_stack.tasks.site.deploy_cloud import check_site
 from nornir_stack.tasks.site.replace_machine import replace_machine
 from nornir_stack.tasks.system.software.packages import packages

@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.backups import restore
 from nornir_stack.tasks.openstack.nova.capacity import ComputeService, capacity_problems
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
-from nornir_stack.tasks.openstack.upkeep import instances
+from nornir_stack.tasks.openstack.upkeep import stop_and_start_instances as instances
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups, parse_manifest
 from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER, HostState
 from nornir_stack.tasks.site.backups.restore_plan import running_warnings

@@ -20,8 +20,8 @@ from nornir_stack.tasks.monitoring.server.prometheus_config import list_targets
 from nornir_stack.tasks.openstack.audit.reach import _INSTANCES, Position, Target, judge
 from nornir_stack.tasks.openstack.firewall.deploy import HostAddresses, desired_rules
 from nornir_stack.tasks.openstack.firewall.ports import host_ports
-from nornir_stack.tasks.openstack.upkeep.redundancy import HostParts, host_parts
-from nornir_stack.tasks.openstack.upkeep.status import ApiAnswer, check_apis
+from nornir_stack.tasks.openstack.status.read_status import ApiAnswer, check_apis
+from nornir_stack.tasks.openstack.status.redundancy import HostParts, host_parts
 from nornir_stack.tasks.site.status import status
 from tests.unit.cli.clouds import THREE_MACHINES, write_cloud
 from tests.unit.maintenance.models import stand_in

@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.config.reserved import is_reserved
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings
 from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_networks
-from nornir_stack.tasks.openstack.service_setup.service import deploy_service
+from nornir_stack.tasks.openstack.service_setup.install_service import deploy_service
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, ML2_CONF, OVS_AGENT
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, NOVA_CONF, compute_configuration
 from nornir_stack.tasks.openstack.services.registry import SERVICES

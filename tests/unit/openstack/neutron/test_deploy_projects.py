@@ -10,7 +10,7 @@ import pytest
 from nornir_stack import Secret, bind
 from nornir_stack.tasks.openstack.keystone.member_passwords import RECORD, format_record
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_projects
-from nornir_stack.tasks.openstack.neutron.projects import project
+from nornir_stack.tasks.openstack.neutron.projects_and_quotas import project
 from tests.unit.openstack.cloud_hosts import cloud_fleet
 from tests.unit.openstack.memory_cloud import MemoryCloud
 from tests.unit.openstack.neutron.examples import PUBLIC

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from nornir_stack.tasks.openstack.declared.neutron_settings import Project
-from nornir_stack.tasks.openstack.neutron.projects import ProjectState, _change_network, read_project_state
+from nornir_stack.tasks.openstack.neutron.projects_and_quotas import ProjectState, _change_network, read_project_state
 
 DESIRED = Project(cidr=None)  # type: ignore[arg-type]  # reading the state does not need the addresses
 row = SimpleNamespace

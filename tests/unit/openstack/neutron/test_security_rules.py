@@ -6,7 +6,7 @@ import pytest
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.tasks.openstack.declared.neutron_settings import Project
-from nornir_stack.tasks.openstack.neutron.projects import ProjectState, require_possible
+from nornir_stack.tasks.openstack.neutron.projects_and_quotas import ProjectState, require_possible
 from nornir_stack.tasks.openstack.neutron.security_rules import IngressRule, missing_rules, parse_ingress_rules
 
 DESIRED = Project(cidr=None, allow_tcp=(3306,))  # type: ignore[arg-type]  # rules do not need the addresses

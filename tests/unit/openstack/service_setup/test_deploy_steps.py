@@ -20,7 +20,7 @@ from nornir_stack.tasks.openstack.mariadb.databases import databases, read_datab
 from nornir_stack.tasks.openstack.proxies.https import check_client, https_site
 from nornir_stack.tasks.openstack.rabbitmq.user import rabbitmq
 from nornir_stack.tasks.openstack.service_setup import first_start
-from nornir_stack.tasks.openstack.service_setup.service import deploy_service
+from nornir_stack.tasks.openstack.service_setup.install_service import deploy_service
 from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.services.registry import SERVICES

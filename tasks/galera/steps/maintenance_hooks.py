@@ -8,7 +8,7 @@ from typing import Any
 from nornir.core.task import Task
 
 from nornir_stack import Check, Node, Result, Run, Stage, Survey, hosts
-from nornir_stack.tasks.galera.backups.run import transfer_address
+from nornir_stack.tasks.galera.backups.take_backup import transfer_address
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.declared import DB, has_one_vote
 from nornir_stack.tasks.galera.member.observe import member_status

@@ -8,9 +8,9 @@ from nornir_stack import Check, settings_of
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.settings import CinderSettings
+from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
+from nornir_stack.tasks.openstack.status.redundancy import HostParts, full_redundancy, redundant_machines
 from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK, STORAGE
-from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
-from nornir_stack.tasks.openstack.upkeep.redundancy import HostParts, full_redundancy, redundant_machines
 from nornir_stack.tasks.system.door import RoleState, Upkeep
 
 

@@ -17,9 +17,7 @@ from nornir_stack.tasks.openstack.installation.public_address import (
 )
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, list_compute_nodes
-from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
-from nornir_stack.tasks.openstack.upkeep.cloud_parts import describe_cloud, format_parts
-from nornir_stack.tasks.openstack.upkeep.redundancy import (
+from nornir_stack.tasks.openstack.status.redundancy import (
     DATABASE,
     HostParts,
     host_parts,
@@ -27,6 +25,8 @@ from nornir_stack.tasks.openstack.upkeep.redundancy import (
     list_parts,
     redundancy_problems,
 )
+from nornir_stack.tasks.openstack.status.verdict import describe_cloud, format_parts
+from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
 from nornir_stack.text import shorten_list
 
 _NONE_ANSWERS = "Check the network of this computer first, and then the machines. If they are lost for good, see site.restore."

@@ -20,6 +20,8 @@ from nornir_stack.tasks.openstack.rabbitmq.cluster import has_critical_queue, ra
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.service import CatalogEntry
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
+from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
+from nornir_stack.tasks.openstack.status.verdict import Part, part_problems
 from nornir_stack.tasks.openstack.swift.replication import is_replicated
 from nornir_stack.tasks.openstack.swift.rings import get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import (
@@ -32,8 +34,6 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
     local_topology,
 )
-from nornir_stack.tasks.openstack.upkeep.cloud_parts import Part, part_problems
-from nornir_stack.tasks.openstack.upkeep.clusters import cloud_clusters
 from nornir_stack.tasks.system.door import list_running
 from nornir_stack.tasks.vm.door import machine_of
 

@@ -10,8 +10,8 @@ from nornir_stack.tasks.openstack.nova.manage_nodes import add_node
 from nornir_stack.tasks.openstack.nova.nodes.identity import describe_stranded, restore_identity, was_reinstalled
 from nornir_stack.tasks.openstack.nova.nodes.node_rules import enable_blockers, require_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, join_names, list_compute_nodes
-from nornir_stack.tasks.openstack.upkeep.instances import instance_problems, reboot_failed_instances
-from nornir_stack.tasks.openstack.upkeep.redundancy import redundant_machines, require_machine
+from nornir_stack.tasks.openstack.status.redundancy import redundant_machines, require_machine
+from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import instance_problems, reboot_failed_instances
 
 
 @dataclass(frozen=True, kw_only=True)
