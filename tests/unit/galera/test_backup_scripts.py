@@ -66,7 +66,7 @@ def test_a_new_backup_does_not_replace_one_with_its_label(shell: Shell) -> None:
 def test_a_failure_in_the_pipe_fails_the_backup(shell: Shell, tool: str, receiver: str) -> None:
     """A pipe has only the exit code of its last command."""
     shell.replace("mariadb-backup", tool)
-    assert shell.run(run.TAKE_BACKUP, "/run", "", "", "", receiver).returncode != 0
+    assert shell.run(take_backup.TAKE_BACKUP, "/run", "", "", "", receiver).returncode != 0
 
 
 @pytest.mark.parametrize(("tar", "receiver"), [("exit 2", "cat"), ("", "false")])
