@@ -98,8 +98,7 @@ def _convert(run: Run, old: OldCloud, timeout: float) -> None:
     if old.has_ovn:
         run.stage("OVN", [steps.cluster_ovn], CONTROLLER)
     run.stage("HAProxy", [trust_authority, api_proxy], CONTROLLER)  # from now on, the deployment accepts the controller
-    if old.has_local_database:
-        run.include(deploy_galera())
+    run.include(deploy_galera())  # the members of an existing cluster must admit the new load balancer
     run.stage("endpoints", [bind(move_endpoints, addresses=find_addresses(run.inventory, old))], database)
     run.include(deploy_loadbalancer())
     run.include(deploy_openstack(horizon=old.has_horizon, timeout=timeout))

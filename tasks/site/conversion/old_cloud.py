@@ -24,12 +24,14 @@ class OldHost:
     Attributes:
         has_cloud: This library has deployed a controller here.
         has_proxy: The cloud is behind virtual IPs.
+        is_member: It is a member of a Galera cluster behind a load balancer.
     """
 
     has_save: bool = False
     has_cloud: bool = False
     has_proxy: bool = False
     has_local_database: bool = False
+    is_member: bool = False
     has_horizon: bool = False
     has_s3: bool = False
     has_ovn: bool = False
@@ -78,6 +80,11 @@ def find_old_cloud(inventory: Inventory, states: Mapping[str, OldHost]) -> OldCl
     members = CLOUD_DB.resolve(inventory)
     if not (controller.has_local_database or members):
         raise RefusedError(f"{name} does not have the databases of the cloud. Declare its Galera cluster again.")
+    new_members = [member for member in members if not states[member].is_member]
+    if new_members and not controller.has_local_database:
+        raise RefusedError(
+            f"{new_members[0]} is not a member of the Galera cluster yet. Give it the role db after the conversion."
+        )
     return OldCloud(
         controller=name,
         database_host=name if controller.has_local_database else members[0],

@@ -49,8 +49,8 @@ def find_addresses(inventory: Inventory, old: OldCloud) -> VirtualIps:
 
 def _old_settings(controller: Host) -> Mapping[str, Any]:
     """Return the key `openstack` as it is written. Its settings have other keys and defaults now."""
-    settings: dict[str, Any] = {}
-    for source in (controller.defaults, *reversed(controller.extended_groups()), controller):
+    settings = dict(controller.defaults.data.get("openstack") or {})
+    for source in (*reversed(controller.extended_groups()), controller):
         settings |= source.data.get("openstack") or {}
     return settings
 

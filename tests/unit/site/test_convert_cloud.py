@@ -184,6 +184,8 @@ def test_wrong_hosts_are_refused(old_cloud, fault, refusal):
 def test_a_cloud_on_galera_needs_its_cluster_with_tls(old_cloud):
     site = old_cloud()
     site["c1"].answer("read the old cloud", "has_cloud")
+    assert "c1 is not a member of the Galera cluster yet" in site.refusal(convert_cloud())
+    site["c1"].answer("read the old cloud", "has_cloud\nis_member")
     site["c1"].answer_sql("@@ssl_ca", [{"path": None}])
     assert "galera.enable_tls" in site.refusal(convert_cloud())
     site = old_cloud(controller=CONTROLLER)
