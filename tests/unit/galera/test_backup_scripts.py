@@ -14,6 +14,7 @@ from nornir_stack.tasks.galera.backups import (
     replay,
     restore_observe,
     restore_run,
+    take_backup,
     verify,
 )
 from nornir_stack.tasks.galera.restore_database import _COPY
