@@ -3,8 +3,8 @@
 Other domains use these to deploy and judge Ceph, and to get their pools and keys.
 """
 
-lazy from nornir_stack.tasks.ceph.cluster.noout import has_noout, set_noout
 lazy from nornir_stack.tasks.ceph.cluster.maintenance_hooks import CEPH_UPKEEP
+lazy from nornir_stack.tasks.ceph.cluster.noout import has_noout, set_noout
 lazy from nornir_stack.tasks.ceph.deploy import check_disks as check_ceph_disks, deploy as deploy_ceph
 lazy from nornir_stack.tasks.ceph.health.problems import (
     service_problems as ceph_service_problems,

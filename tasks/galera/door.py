@@ -17,9 +17,18 @@ lazy from nornir_stack.tasks.galera.recover import recover as recover_galera
 lazy from nornir_stack.tasks.galera.restore import restore_cluster as restore_galera
 lazy from nornir_stack.tasks.galera.settings import LIBRARY_TLS as GALERA_TLS, Galera
 lazy from nornir_stack.tasks.galera.setup.accounts import quote_identifier
-lazy from nornir_stack.tasks.galera.setup.certificates import certificates as galera_certificates
+lazy from nornir_stack.tasks.galera.setup.certificates import (
+    certificates as galera_certificates,
+    is_managed as has_library_certificates,
+    write_certificates as write_galera_certificates,
+)
+lazy from nornir_stack.tasks.galera.setup.install import (
+    install_packages as install_galera_packages,
+    write_config as write_galera_config,
+)
 lazy from nornir_stack.tasks.galera.setup.owned_databases import create_owned_databases
 lazy from nornir_stack.tasks.galera.steps.checks import first_synced
+lazy from nornir_stack.tasks.galera.steps.maintenance_hooks import MEMBER_UPKEEP
 lazy from nornir_stack.tasks.galera.steps.rolling import return_to_service as return_member_to_service
 lazy from nornir_stack.tasks.galera.steps.shutdown import (
     SHUTDOWN_HOSTS as DATABASE_SHUTDOWN_HOSTS,
@@ -27,4 +36,3 @@ lazy from nornir_stack.tasks.galera.steps.shutdown import (
     require_database_can_stop,
     stop_database,
 )
-lazy from nornir_stack.tasks.galera.steps.maintenance_hooks import MEMBER_UPKEEP

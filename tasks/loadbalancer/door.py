@@ -23,11 +23,11 @@ lazy from nornir_stack.tasks.loadbalancer.haproxy_runtime import (
 )
 lazy from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_ip_problems, virtual_ip_status
 lazy from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
+lazy from nornir_stack.tasks.loadbalancer.maintenance_hooks import BALANCER_UPKEEP
 lazy from nornir_stack.tasks.loadbalancer.settings import (
     LOADBALANCER,
     LoadBalancer,
     check_ports as health_check_ports,
     load_balancers,
 )
-lazy from nornir_stack.tasks.loadbalancer.maintenance_hooks import BALANCER_UPKEEP
 lazy from nornir_stack.tasks.loadbalancer.virtual_ip import ADDRESS_UNITS as VIRTUAL_IP_UNITS

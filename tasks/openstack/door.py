@@ -24,6 +24,8 @@ lazy from nornir_stack.tasks.openstack.backups.restore import (
     remaining_steps as steps_after_restore,
 )
 lazy from nornir_stack.tasks.openstack.backups.saved_files import service_files
+lazy from nornir_stack.tasks.openstack.conversion.convert import convert_in_place
+lazy from nornir_stack.tasks.openstack.conversion.old_backup import convert_restored_cloud
 lazy from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB, INSTANCES, cloud_settings
 lazy from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 lazy from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems as require_openstack_systems
@@ -39,6 +41,9 @@ lazy from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT as CLOU
 lazy from nornir_stack.tasks.openstack.security.secret_record import RESTORE_MARKER
 lazy from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 lazy from nornir_stack.tasks.openstack.services.registry import all_units as openstack_units
+lazy from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
+lazy from nornir_stack.tasks.openstack.status.read_status import report_status as report_cloud_status
+lazy from nornir_stack.tasks.openstack.status.redundancy import full_redundancy, redundant_machines, require_machine
 lazy from nornir_stack.tasks.openstack.topology import (
     CLOUD_CEPH,
     COMPUTE,
@@ -49,7 +54,10 @@ lazy from nornir_stack.tasks.openstack.topology import (
     cloud_secret,
     get_topology,
 )
-lazy from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
+lazy from nornir_stack.tasks.openstack.upkeep.maintenance_hooks import CLOUD_UPKEEP
+lazy from nornir_stack.tasks.openstack.upkeep.new_secret import apply_new_secret, check_secret_change
+lazy from nornir_stack.tasks.openstack.upkeep.purge import PURGE_HOSTS, purge_rows
+lazy from nornir_stack.tasks.openstack.upkeep.replace_compute_node import inspect_compute_node, require_new_machine
 lazy from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import (
     NodePlan,
     empty_nodes,
@@ -59,9 +67,3 @@ lazy from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import (
     reboot_failed_instances,
     refill_nodes,
 )
-lazy from nornir_stack.tasks.openstack.upkeep.maintenance_hooks import CLOUD_UPKEEP
-lazy from nornir_stack.tasks.openstack.upkeep.new_secret import apply_new_secret, check_secret_change
-lazy from nornir_stack.tasks.openstack.upkeep.purge import PURGE_HOSTS, purge_rows
-lazy from nornir_stack.tasks.openstack.status.redundancy import full_redundancy, redundant_machines, require_machine
-lazy from nornir_stack.tasks.openstack.upkeep.replace_compute_node import inspect_compute_node, require_new_machine
-lazy from nornir_stack.tasks.openstack.status.read_status import report_status as report_cloud_status

@@ -13,6 +13,7 @@ from nornir_stack.tasks.openstack.door import (
     CONTROLLER,
     CloudResource,
     cloud_contents,
+    convert_restored_cloud,
     create_cloud_pools,
     get_topology,
     reboot_failed_instances,
@@ -51,7 +52,6 @@ from nornir_stack.tasks.site.backups.restore_plan import (
 )
 from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, read_from, require_whole_cloud
 from nornir_stack.tasks.site.backups.store_access import open_store
-from nornir_stack.tasks.site.conversion.old_backup import convert_restored_cloud
 from nornir_stack.tasks.site.deploy_cloud import check_site, deploy_services, deploy_storage
 from nornir_stack.tasks.site.list_backups import read_contents
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, deploy_machines

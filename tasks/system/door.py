@@ -44,6 +44,7 @@ lazy from nornir_stack.tasks.system.keys.master_secret import (
     next_secret,
     require_strong as require_strong_secret,
 )
+lazy from nornir_stack.tasks.system.maintenance_hooks import Finding, RoleState, Upkeep, unchecked_hosts
 lazy from nornir_stack.tasks.system.metrics.clients import metrics_clients
 lazy from nornir_stack.tasks.system.metrics.textfile import write_textfile
 lazy from nornir_stack.tasks.system.probes.http import probe_http, probe_port
@@ -92,4 +93,3 @@ lazy from nornir_stack.tasks.system.systemd.services import (
     service_status,
 )
 lazy from nornir_stack.tasks.system.systemd.unit_files import UNIT_FOLDER, drop_in_path, write_drop_in, write_unit_file
-lazy from nornir_stack.tasks.system.maintenance_hooks import Finding, RoleState, Upkeep, unchecked_hosts

@@ -32,22 +32,22 @@ dangerous:
   tasks/site/replace_machine.py:
     danger: Gives up what a lost machine had, and starts its instances on another one.
     tests: [tests/unit/site/test_replace_machine.py]
-  tasks/site/convert_cloud.py:
+  tasks/openstack/conversion/convert.py:
     danger: Stops the APIs of a cloud, and decides whether it goes back.
     tests: [tests/unit/site/test_convert_cloud.py]
-  tasks/site/conversion/preflight.py:
+  tasks/openstack/conversion/preflight.py:
     danger: Decides whether a conversion may stop the APIs.
     tests: [tests/unit/site/test_convert_cloud.py]
-  tasks/site/conversion/steps.py:
+  tasks/openstack/conversion/steps.py:
     danger: Stops services, bootstraps Galera and OVN, and empties RabbitMQ.
     tests: [tests/unit/site/test_convert_cloud.py]
-  tasks/site/conversion/way_back.py:
+  tasks/openstack/conversion/way_back.py:
     danger: Replaces the configuration of a cloud with the saved one.
     tests: [tests/unit/site/test_convert_cloud.py]
-  tasks/site/conversion/checks.py:
+  tasks/openstack/conversion/checks.py:
     danger: Decides whether a converted cloud works.
     tests: [tests/unit/site/test_convert_cloud.py]
-  tasks/site/conversion/database.py:
+  tasks/openstack/conversion/database.py:
     danger: Changes the endpoints of a cloud.
     tests: [tests/unit/site/test_convert_cloud.py]
   tasks/site/restore.py:

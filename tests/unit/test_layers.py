@@ -29,9 +29,9 @@ ORDER = """
 """.split()  # noqa: SIM905  the lines show the layers
 # The same for the files and folders of tasks/openstack, so that no two folders import each other.
 OPENSTACK = """
-    verification  renew_certificates  backups  audit  upkeep  status  installation  deploy  service_setup  proxies  rabbitmq  packstack
-    ceilometer  gnocchi  horizon  octavia  nova  cinder  neutron  swift  keystone  firewall  existing  mariadb  security  hosts
-    service_probe  api  config  topology  declared  services  ceph  settings
+    conversion  verification  renew_certificates  backups  audit  upkeep  status  installation  deploy  service_setup  proxies
+    rabbitmq  packstack  ceilometer  gnocchi  horizon  octavia  nova  cinder  neutron  swift  keystone  firewall  existing
+    mariadb  security  hosts  service_probe  api  config  topology  declared  services  ceph  settings
 """.split()  # noqa: SIM905  as ORDER
 ORDER[ORDER.index("tasks.ceph") : ORDER.index("tasks.ceph")] = [f"tasks.openstack.{name}" for name in OPENSTACK]
 # Modules of the engine that tasks may import, in addition to the names of the package itself.
@@ -103,6 +103,11 @@ def imports_of(module: str) -> set[str]:
     return imported.union(read_stub(module).values())
 
 
+def domain_of(module: str) -> str:
+    """Return the folder in tasks/ that has a module, or an empty text."""
+    return module.split(".")[2] if module.startswith("nornir_stack.tasks.") else ""
+
+
 def place_of(module: str) -> int:
     entries = [entry for entry in ORDER if f"{short(module)}.".startswith(f"{entry}.")]
     assert entries, f"Give {module} a place in ORDER."
@@ -141,6 +146,22 @@ def test_tasks_import_only_public_modules() -> None:
             if short(module).startswith("tasks") and not is_public:
                 internal.add((short(module), source))
     assert internal == {INTERNAL_PLAN}
+
+
+def test_domains_use_each_other_through_doors() -> None:
+    """A domain imports another one only from its door.py, and a door offers only what is used."""
+    entered, used = [], set()
+    for module, path in FILES.items():
+        for other, name in read_imports(path):
+            if domain_of(module) and domain_of(other) not in {"", domain_of(module)}:
+                used.add((other, name))
+                if other != f"nornir_stack.tasks.{domain_of(other)}.door":
+                    entered.append(f"{short(module)} -> {short(other)}")
+    assert entered == []
+    for door in (module for module in FILES if module.endswith(".door")):
+        statements = ast.parse(FILES[door].read_text()).body[1:]
+        offered = {(door, alias.asname or alias.name) for statement in statements for alias in statement.names}
+        assert offered - used == set()
 
 
 def test_annotations_can_be_read():

@@ -12,11 +12,11 @@ import pytest
 import nornir_stack
 from nornir_stack import Chain, Node, Stage, chain, hosts
 from nornir_stack.connections.openstack import get_openstack
+from nornir_stack.tasks.openstack.conversion import checks, steps, way_back
+from nornir_stack.tasks.openstack.conversion.old_backup import convert_restored_cloud
+from nornir_stack.tasks.openstack.conversion.old_cloud import MARIADB_CONF, SAVE
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF
 from nornir_stack.tasks.site import convert_cloud
-from nornir_stack.tasks.site.conversion import checks, steps, way_back
-from nornir_stack.tasks.site.conversion.old_backup import convert_restored_cloud
-from nornir_stack.tasks.site.conversion.old_cloud import MARIADB_CONF, SAVE
 from nornir_stack.tasks.system.keys.master_secret import RECORD
 from tests.unit.maintenance.models import stand_in
 from tests.unit.script_shell import Shell
@@ -68,13 +68,19 @@ def note(task, *, text):
 @pytest.fixture
 def old_cloud(scripted, monkeypatch, tmp_path):
     """Return a function that opens an old cloud with the proposed inventory, after `changes` in its text."""
-    module = importlib.import_module("nornir_stack.tasks.site.convert_cloud")
+    module = importlib.import_module("nornir_stack.tasks.openstack.conversion.convert")
     for name in ("deploy_galera", "deploy_loadbalancer", "deploy_openstack", "deploy_s3"):
         part = Chain(name, Stage("run", [nornir_stack.bind(note, text=name)], hosts("c1")))
         monkeypatch.setattr(module, name, lambda part=part, **_: part)
     others = {
         module: ("hosts_file", "trust_authority", "api_proxy", "write_access_files"),
-        steps: ("install_packages", "write_certificates", "write_config", "write_member_certificates", "bootstrap_ovn"),
+        steps: (
+            "install_galera_packages",
+            "write_galera_certificates",
+            "write_galera_config",
+            "write_member_certificates",
+            "bootstrap_ovn",
+        ),
         way_back: ("listen", "listen_for_chassis", "firewall"),
     }
     for owner, names in others.items():

@@ -10,12 +10,12 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, RefusedError, Result, settings_of
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, LoadBalancer
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, LoadBalancer
+from nornir_stack.tasks.openstack.conversion.old_cloud import OldCloud
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.proxies.access_files import access_folder
 from nornir_stack.tasks.openstack.services.topology_values import VirtualIps
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
-from nornir_stack.tasks.site.conversion.old_cloud import OldCloud
 from nornir_stack.value_parsers import as_address
 
 DATADIR = "/var/lib/mysql"  # of Debian's MariaDB. Galera takes the data over where they are

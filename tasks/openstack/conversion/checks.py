@@ -9,9 +9,9 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, Result, Survey
 from nornir_stack.tasks.openstack.api.lookups import list_servers
+from nornir_stack.tasks.openstack.conversion.database import Contents
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
-from nornir_stack.tasks.site.conversion.database import Contents
 from nornir_stack.text import shorten_list
 
 _CONTAINER, _OBJECT = "nornir-stack-conversion", "probe"

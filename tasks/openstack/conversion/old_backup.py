@@ -1,10 +1,10 @@
 """Restore a backup of a cloud without virtual IPs. Release 0.1.0 could save one that had Galera and Ceph."""
 
 from nornir_stack import Run, bind, hosts
+from nornir_stack.tasks.openstack.conversion.database import move_endpoints, read_contents
+from nornir_stack.tasks.openstack.conversion.steps import stop_servers
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
-from nornir_stack.tasks.site.conversion.database import move_endpoints, read_contents
-from nornir_stack.tasks.site.conversion.steps import stop_servers
 
 
 def convert_restored_cloud(run: Run) -> None:

@@ -7,14 +7,14 @@ have created meanwhile. The dump is for the operator.
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
+from nornir_stack.tasks.openstack.conversion.old_cloud import SAVE, OldCloud
+from nornir_stack.tasks.openstack.conversion.proposal import DATADIR
+from nornir_stack.tasks.openstack.conversion.steps import CLOSE_OVN, act_on_saved_units, list_servers, stop_servers
 from nornir_stack.tasks.openstack.firewall.ports import host_ports
 from nornir_stack.tasks.openstack.neutron.ovn import listen, listen_for_chassis
 from nornir_stack.tasks.openstack.services.topology_values import database_user
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.site.conversion.old_cloud import SAVE, OldCloud
-from nornir_stack.tasks.site.conversion.proposal import DATADIR
-from nornir_stack.tasks.site.conversion.steps import CLOSE_OVN, act_on_saved_units, list_servers, stop_servers
-from nornir_stack.tasks.system.firewalls.open_ports import firewall
+from nornir_stack.tasks.system.door import firewall
 
 ARCHIVE = "/var/backups/nornir-stack-conversion"
 _RESTORED = f"{SAVE}/restored"

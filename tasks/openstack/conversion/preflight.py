@@ -4,7 +4,9 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, settings_of
-from nornir_stack.tasks.galera.settings import Galera
+from nornir_stack.tasks.galera.door import Galera
+from nornir_stack.tasks.openstack.conversion.old_cloud import OldCloud
+from nornir_stack.tasks.openstack.conversion.proposal import DATADIR, find_addresses
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
@@ -13,9 +15,7 @@ from nornir_stack.tasks.openstack.proxies.https import require_certificate
 from nornir_stack.tasks.openstack.security.secret_record import require_same_secret
 from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.site.conversion.old_cloud import OldCloud
-from nornir_stack.tasks.site.conversion.proposal import DATADIR, find_addresses
-from nornir_stack.tasks.system.settings import System
+from nornir_stack.tasks.system.door import System
 from nornir_stack.text import join_words, shorten_list
 
 _BUSY_INSTANCES = "SELECT uuid FROM nova.instances WHERE deleted = 0 AND task_state IS NOT NULL"

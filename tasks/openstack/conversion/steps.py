@@ -3,15 +3,19 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, settings_of, sh
-from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.galera.setup.certificates import is_managed, write_certificates
-from nornir_stack.tasks.galera.setup.install import install_packages, write_config
+from nornir_stack.tasks.galera.door import (
+    Galera,
+    has_library_certificates,
+    install_galera_packages,
+    write_galera_certificates,
+    write_galera_config,
+)
+from nornir_stack.tasks.openstack.conversion.old_cloud import MARIADB_CONF, SAVE
+from nornir_stack.tasks.openstack.conversion.proposal import DATADIR
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, write_member_certificates
 from nornir_stack.tasks.openstack.proxies.https import SITE, read_site_names
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
-from nornir_stack.tasks.site.conversion.old_cloud import MARIADB_CONF, SAVE
-from nornir_stack.tasks.site.conversion.proposal import DATADIR
-from nornir_stack.tasks.system.keys.certificate_authority import new_authority
+from nornir_stack.tasks.system.door import new_authority
 
 _STOP = 'systemctl list-units --all --state=loaded --plain --no-legend "$@" | cut -d " " -f 1 | xargs -r systemctl stop'
 _ACT_ON_SAVED = read_script("act_on_saved_units.sh")
@@ -61,12 +65,12 @@ def bootstrap_galera(task: Task) -> Result[None]:
     node = Node(task)
     if node.file_state(f"{DATADIR}/grastate.dat"):
         return node.result()
-    install_packages(task)
+    install_galera_packages(task)
     node.change("systemctl", "stop", "mariadb.service", idempotent=True)
     node.remove_file(MARIADB_CONF)
-    if is_managed(settings_of(node.host, Galera)):
-        write_certificates(task, authority=new_authority())
-    write_config(task)
+    if has_library_certificates(settings_of(node.host, Galera)):
+        write_galera_certificates(task, authority=new_authority())
+    write_galera_config(task)
     node.change("galera_new_cluster")
     return node.result()
 
