@@ -143,7 +143,7 @@ def _forward(
 def _forward_unsigned(
     application: Application, environment: dict[str, Any], start_response: Callable[..., object]
 ) -> Iterable[bytes]:
-    """Return Swift's answer. It takes a public link or an upload form of S3 for a bad URL of its own API."""
+    """Return Swift's answer. It takes a public link or an upload form of S3 for a bad URL of the Swift API."""
     if _API_VERSION.search(environment.get("PATH_INFO", "")):
         return application(environment, start_response)
     started: list[Any] = []

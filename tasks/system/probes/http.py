@@ -34,12 +34,12 @@ class HttpAnswer:
 def probe_http(
     node: Node, peer: tuple[str, int], path: str, *, tls: ssl.SSLContext | None = None, accept: str = "*/*", whole: bool = False
 ) -> HttpAnswer:
-    """Send a GET request from the host. Call this within `node.gate.read`. Raise ConnectError if the host itself is lost."""
+    """Send a GET request from the host. Call this within `node.gate.read`. Raise ConnectError if it is lost, or may not ask."""
     shell = node.connection
     try:
         socket = shell.open_socket(peer)
     except ConnectError as error:
-        if not shell.alive:
+        if not shell.alive or error.reason is ConnectReason.FORBIDDEN:
             raise
         return HttpAnswer(0, _explain(error, peer))
     try:
@@ -66,7 +66,7 @@ def probe_port(node: Node, peer: tuple[str, int]) -> str:
     try:
         shell.open_socket(peer).close()
     except ConnectError as error:
-        if not shell.alive:
+        if not shell.alive or error.reason is ConnectReason.FORBIDDEN:
             raise
         return _explain(error, peer)
     return ""

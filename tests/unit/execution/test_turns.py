@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 DB = ["db1", "db2", "db3"]
 # Functions that stop or restart a service themselves, and why they need no turn.
 NO_TURN = {
+    "openstack.conversion.steps.bootstrap_galera": "The only controller has stopped its APIs, as the operator has asked.",
     "networking.links.apply_commands": "The restart of networkd is a step of `_apply`, which waits for the turn.",
     "ceph.replace.stop_osd": "Ceph does not need the OSD, and its guard would refuse while that is down.",
     "openstack.firewall.deploy._load": "The unit only loads rules, in one transaction.",
