@@ -79,6 +79,13 @@ lazy from nornir_stack.tasks.system.supported_systems import (
     mariadb_notes,
 )
 lazy from nornir_stack.tasks.system.sysctl import sysctl
+lazy from nornir_stack.tasks.system.systemd.broken_units import (
+    BrokenUnits,
+    FROZEN_UNITS,
+    UNIT_PROPERTIES,
+    is_stopped_service,
+    read_broken_units,
+)
 lazy from nornir_stack.tasks.system.systemd.require_mount import require_mount
 lazy from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale, restart_if_stale
 lazy from nornir_stack.tasks.system.systemd.services import (

@@ -19,14 +19,22 @@ from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_st
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.status.redundancy import (
     DATABASE,
+    MESSAGES,
     HostParts,
     host_parts,
     is_one_spare_machine,
     list_parts,
     redundancy_problems,
 )
-from nornir_stack.tasks.openstack.status.verdict import describe_cloud, format_parts
+from nornir_stack.tasks.openstack.status.services import (
+    choose_restart,
+    describe_broken_services,
+    host_services,
+    list_lacking_services,
+)
+from nornir_stack.tasks.openstack.status.verdict import Part, describe_cloud, format_parts
 from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
+from nornir_stack.tasks.system.door import BrokenUnits
 from nornir_stack.text import shorten_list
 
 _NONE_ANSWERS = "Check the network of this computer first, and then the machines. If they are lost for good, see site.restore."
@@ -65,9 +73,12 @@ def report_status(run: Run, *, read_outage: Callable[[Task], Result[Any]]) -> Cl
     resting = [host for host, outage in notes.items() if outage]
     problems += [f"{host} is out of service. Run maintenance.resume, unless another run is at work." for host in resting]
     problems += notes.missing_problems()
-    remedy = _choose_remedy(found, resting) if problems else ""
+    services = run.read(host_services, hosts(*found) - hosts(*resting), name="services", allow_missing=True)
+    problems = [*describe_broken_services(services), *problems, *services.missing_problems()]
+    lacking = list_lacking_services(services)
+    remedy = _choose_remedy(found, resting, services, parts) if problems else ""
     is_outage = not all(part.works for part in parts)
-    if not is_outage:  # otherwise the question would only wait for its timeout
+    if not (is_outage or lacking):  # otherwise the question would only wait for its timeout
         public_problems = _ask_neighbours(run, hosts(*found))
         expected = tuple((host, binary) for host, binary in expected_agents(inventory) if host in found)
         clouds = run.read(bind(check_apis, expected=expected), CLOUD, name="APIs", allow_missing=True)
@@ -79,7 +90,7 @@ def report_status(run: Run, *, read_outage: Callable[[Task], Result[Any]]) -> Cl
         problems += [line for nodes in compute.values() for line in describe_silent_nodes(nodes, silent)]
     off = list(found.connect_reasons)
     unknown = sorted(found.unreachable.keys() - off)  # a busy host accepts the login, but may answer too late
-    answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=unknown)
+    answer = describe_cloud(parts, is_outage=is_outage, has_problems=bool(problems), unknown=unknown, lacking=lacking)
     if not (found or unknown):  # the fault may be that of this computer
         answer, lines = "Cloud may be down: no host answers.", []
     run.conclude("\n".join([answer, *lines]), is_outage=is_outage, down=list(found.missing))
@@ -105,12 +116,17 @@ def _ask_neighbours(run: Run, answering: Selector) -> list[str]:
     return public_address_problems(answers)
 
 
-def _choose_remedy(found: Survey[HostParts], resting: Sequence[str]) -> str:
+def _choose_remedy(
+    found: Survey[HostParts], resting: Sequence[str], services: Survey[BrokenUnits], parts: Sequence[Part]
+) -> str:
     """Name the chain that repairs the parts. The agents have their own remedies: a deployment does not enable an evacuated node."""
     if found.missing:
         return ""
     if resting:
         return "maintenance.resume"
+    has_foundation = all(part.works for part in parts if part.name in {DATABASE, MESSAGES})  # else a restart cannot help
+    if has_foundation and any(units.broken for units in services.values()):
+        return choose_restart(services)
     if any(DATABASE in own.risks for own in found.values()):
         return "galera.rolling_restart"  # it returns a drained member to service
     return "site.deploy_cloud"

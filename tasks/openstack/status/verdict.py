@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from nornir_stack.text import join_words
+from nornir_stack.text import join_words, shorten_list
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -61,7 +61,9 @@ def part_problems(parts: Sequence[Part], *, silent: Collection[str]) -> list[str
     return problems
 
 
-def describe_cloud(parts: Sequence[Part], *, is_outage: bool, has_problems: bool, unknown: Sequence[str] = ()) -> str:
+def describe_cloud(
+    parts: Sequence[Part], *, is_outage: bool, has_problems: bool, unknown: Sequence[str] = (), lacking: Sequence[str] = ()
+) -> str:
     """Answer both questions in one sentence, the severity first.
 
     Args:
@@ -69,6 +71,7 @@ def describe_cloud(parts: Sequence[Part], *, is_outage: bool, has_problems: bool
         is_outage: A client got no answer.
         has_problems: Something is down on some host.
         unknown: Hosts that run, but whose parts could not be read. They may well work.
+        lacking: Services that work on no host.
     """
     down = [part.name for part in parts if not part.works]
     if down and unknown:
@@ -77,8 +80,13 @@ def describe_cloud(parts: Sequence[Part], *, is_outage: bool, has_problems: bool
         return f"Cloud down: it is without {join_words(down)}."
     if is_outage:
         return "Cloud down: its APIs do not answer at the virtual IP."
+    if lacking:
+        return f"Cloud degraded: it is without {shorten_list(lacking)}."
+    return _describe_redundancy(parts, "Cloud degraded: it works" if has_problems else "The cloud works")
+
+
+def _describe_redundancy(parts: Sequence[Part], state: str) -> str:
     machines = {machine for part in parts for machine in part.machines.values()}
-    state = "Cloud degraded: it works" if has_problems else "The cloud works"
     if len(machines) == 1:
         return f"{state}. It has one machine, and stops with it."
     if weak := [part.name for part in parts if not part.survives]:

@@ -177,6 +177,25 @@ def test_the_database_suits_nova(demo: Demo) -> None:
     assert last_writer_wins(demo.lab, "control1")
 
 
+@pytest.mark.parametrize(
+    ("fault", "unit"),
+    [("stop", "cinder-volume"), ("stop", "swift-object"), ("kill -s STOP", "cinder-scheduler"), ("kill -s STOP", "nova-api")],
+)
+def test_the_status_names_a_broken_service_and_its_repair(demo: Demo, fault: str, unit: str) -> None:
+    enter(demo.lab, "control1", f"systemctl {fault} {unit}")
+    began = time.monotonic()
+    status = demo.type("check site.status", exit_code=1)
+    measured(f"site.status after `{fault} {unit}`: {time.monotonic() - began:.0f} s")
+    assert f"control1: {unit}.service is {'stopped' if fault == 'stop' else 'frozen'}" in status
+    assert "The cloud works" not in status
+    if unit == "nova-api":
+        assert "frozen" in demo.type("check maintenance.check_health", exit_code=1)
+    repair = f"run system.restart_service unit={unit}.service --limit control1"
+    assert repair in status
+    demo.type(repair)
+    assert "The cloud works" in demo.type("check site.status")
+
+
 def lists_resources(demo: Demo) -> bool:
     def read(cloud: Any) -> bool:
         list(cloud.block_storage.volumes())

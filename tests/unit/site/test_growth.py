@@ -35,7 +35,7 @@ from tests.unit.cli.clouds import init_cloud
 from tests.unit.installed_host import InstalledHost
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import reasons
-from tests.unit.site.three_machines import open_cloud
+from tests.unit.site.three_machines import open_cloud, services_work
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -224,6 +224,7 @@ def test_the_status_does_not_advise_a_deployment_for_an_evacuated_node(
     tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch, working: tuple[str, ...], needs_deployment: bool
 ) -> None:
     stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(working, {})))
+    services_work(monkeypatch)
     stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(("host1 was evacuated.",))))
     report = scripted(open_cloud(tmp_path)).run(status())
     assert (report.exit_code, "site.deploy_cloud" in report.to_json()) == (1, needs_deployment)
@@ -233,6 +234,7 @@ def test_the_status_names_the_remedy_for_a_drained_member(
     tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(ALL_PARTS, {"database": "drained"})))
+    services_work(monkeypatch)
     stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
     report = scripted(open_cloud(tmp_path)).run(status())
     assert "galera.rolling_restart" in report.to_json()
@@ -244,6 +246,7 @@ def test_the_status_names_a_machine_that_has_not_returned_to_service(
 ) -> None:
     """After its boot all its programs run, but it gets no instances, and Ceph would not give up a dead disk."""
     stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(ALL_PARTS, {})))
+    services_work(monkeypatch)
     stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
     site = scripted(open_cloud(tmp_path))
     site["host2"].files[NOTE_FILE] = '{"machine": "host2", "hosts": ["host2"]}'
@@ -257,6 +260,7 @@ def test_a_busy_host_is_not_taken_for_a_lost_one(tmp_path: Path, scripted: Scrip
         raise TimedOutError("`rabbitmq-queues` did not end within 12 s.")
 
     stand_in(monkeypatch, host_parts, answer_too_late)
+    services_work(monkeypatch)
     report = scripted(open_cloud(tmp_path)).run(status())
     assert report.answer.startswith("Cloud may be down")
     assert "site.restore" not in reasons(report)
@@ -281,6 +285,7 @@ def test_only_one_lost_machine_can_be_replaced(
         return Node(task).result(HostParts((), {}))
 
     stand_in(monkeypatch, host_parts, read_parts)
+    services_work(monkeypatch)
     site = scripted(open_cloud(tmp_path))
     for name in silent:
         site[name].reachable = False
@@ -304,6 +309,7 @@ def test_the_status_names_the_instances_of_a_silent_machine(  # noqa: PLR0917  a
 
     node = ComputeNode("host3", "s", up=is_up, instances=tuple(NodeInstance("1", name, "ACTIVE") for name in instances))
     stand_in(monkeypatch, host_parts, read_parts)
+    services_work(monkeypatch)
     stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
     stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes((node,))))
     site = scripted(open_cloud(tmp_path))
@@ -326,6 +332,7 @@ def test_prometheus_gets_the_status(  # noqa: PLR0917  a table
     values: tuple[str, str],
 ) -> None:
     stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(parts, risks)))
+    services_work(monkeypatch)
     stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
     monitoring = {
         "\ndemo:": "\nmon1: {hostname: 10.77.32.9, groups: [monitoring]}\ndemo:",

@@ -27,6 +27,7 @@ from tests.unit.cli.clouds import THREE_MACHINES, write_cloud
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import lose_answer, reasons
 from tests.unit.site.test_growth import ALL_PARTS
+from tests.unit.site.three_machines import services_work
 
 if TYPE_CHECKING:
     from nornir.core import Nornir
@@ -133,6 +134,7 @@ def test_the_status_notices_that_users_do_not_reach_the_cloud(
     """All services work. The machine that has the address reaches it even without its uplink."""
     site = scripted(nr)
     stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(ALL_PARTS, {})))
+    services_work(monkeypatch)
     stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
     for name in MACHINES:
         site[name].answer("python3", json.dumps([["192.168.1.193", 443, ""]] if name in reaching else []))
@@ -155,6 +157,7 @@ def test_the_routes_of_the_public_address_move_with_it(nr: Nornir) -> None:
 def test_the_status_names_a_host_that_stops_to_answer(nr, scripted, monkeypatch, step) -> None:
     site = scripted(nr)
     stand_in(monkeypatch, host_parts, lambda task: Node(task).result(HostParts(ALL_PARTS, {})))
+    services_work(monkeypatch)
     stand_in(monkeypatch, check_apis, lambda task, **_: Node(task).result(ApiAnswer(())))
     for name in MACHINES:
         site[name].answer("python3", json.dumps([["192.168.1.193", 443, ""]]))

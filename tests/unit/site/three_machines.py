@@ -5,7 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import nornir_stack
+from nornir_stack import Node
+from nornir_stack.tasks.openstack.status.services import host_services
+from nornir_stack.tasks.system.systemd.broken_units import BrokenUnits
 from tests import ROOT
+from tests.unit.maintenance.models import stand_in
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -43,3 +47,8 @@ def open_cloud(folder: Path, machines: int = 3, changes: dict[str, str] | None =
         (folder / name).touch(0o600)
         (folder / name).write_text(secret)
     return nornir_stack.open(folder)
+
+
+def services_work(monkeypatch):
+    """Let `site.status` find no stopped or frozen service."""
+    stand_in(monkeypatch, host_services, lambda task: Node(task).result(BrokenUnits((), {}, is_booting=False)))

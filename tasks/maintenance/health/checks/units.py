@@ -1,24 +1,17 @@
-"""Units of systemd that failed, that restart again and again, or that are stopped although they start at boot.
+"""Units of systemd that failed, that restart again and again, that are frozen, or that are stopped although they start at boot.
 
 Each role enables its services. So the host knows which services the inventory declares, and no table repeats it.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nornir_stack import read_script
 from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
+from nornir_stack.tasks.system.door import FROZEN_UNITS, UNIT_PROPERTIES, is_stopped_service
 from nornir_stack.text import format_time, parse_pairs
 
 FAILED_UNITS = read_script("failed_units.sh")
-_SHORT_RUN = 60_000_000  # microseconds. Some programs, such as irqbalance, end immediately where they are not useful
-_MONOTONIC = "TimestampMonotonic"
-_PROPERTIES = ",".join(
-    (
-        *("Id", "Type", "UnitFileState", "ActiveState", "SubState", "Result", "NRestarts", "TriggeredBy", "ConditionResult"),
-        *(f"{event}{_MONOTONIC}" for event in ("StateChange", "Condition", "ActiveEnter", "ActiveExit", "ExecMainExit")),
-    )
-)
 
 
 @dataclass(frozen=True)
@@ -54,25 +47,6 @@ def parse_failed_units(text: str, now: float) -> tuple[FailedUnit, ...]:
     return tuple(found)
 
 
-def is_stopped_service(unit: Mapping[str, str]) -> bool:
-    """Check whether a service starts at boot and should run now, but was stopped or never started.
-
-    These need not run: a `oneshot`, a service that waits for its socket or timer, one whose conditions the host does not meet, and a
-    program that ended by itself right after its start.
-    """
-    if unit.get("ActiveState") != "inactive" or unit.get("UnitFileState") != "enabled":
-        return False
-    if unit.get("Type") == "oneshot" or unit.get("TriggeredBy"):
-        return False
-    condition, entered, left, ended = (
-        int(unit.get(f"{event}{_MONOTONIC}") or 0) for event in ("Condition", "ActiveEnter", "ActiveExit", "ExecMainExit")
-    )
-    if condition and unit.get("ConditionResult") == "no":
-        return False
-    # `systemctl stop` changes the state first, and then the program ends.
-    return not (0 < ended <= left and left - entered < _SHORT_RUN)
-
-
 def unit_problems(units: tuple[FailedUnit, ...], context: Context) -> Iterator[HealthProblem]:
     """Report each unit that does not run as it should."""
     for one in units:
@@ -94,8 +68,25 @@ UNITS = HealthCheck(
 set -- $(failed_units || unanswered systemctl) \
     $(systemctl list-units --all --plain --no-legend --no-pager --type=service --state=inactive | cut -d ' ' -f 1)
 cut -d ' ' -f 1 /proc/uptime
-[ $# -eq 0 ] || systemctl show --no-pager -p {_PROPERTIES} -- "$@\"""",
+[ $# -eq 0 ] || systemctl show --no-pager -p {UNIT_PROPERTIES} -- "$@\"""",
     parse=lambda sections: parse_failed_units(sections["failed-units"], float(sections["end"])),
     find_problems=unit_problems,
     gauges=lambda units: [Gauge("failed_units", "Units of systemd that failed or are stopped", len(units))],
+)
+
+
+def frozen_problems(units: tuple[str, ...], context: Context) -> Iterator[HealthProblem]:
+    """Report each frozen service."""
+    del context
+    for unit in units:
+        yield HealthProblem(
+            "severe", unit, f"The service is frozen by a signal. Let it continue: systemctl kill -s CONT {unit}."
+        )
+
+
+FROZEN = HealthCheck(
+    name="frozen-units",
+    script=f"{FROZEN_UNITS}\nfrozen_units",
+    parse=lambda sections: tuple(sections["frozen-units"].split()),
+    find_problems=frozen_problems,
 )

@@ -29,8 +29,9 @@ from nornir_stack.tasks.maintenance.health.checks.packages import PACKAGES, Upda
 from nornir_stack.tasks.maintenance.health.checks.rabbitmq import RABBITMQ, Queue, RabbitMq, parse_rabbitmq
 from nornir_stack.tasks.maintenance.health.checks.raid import Array, parse_arrays
 from nornir_stack.tasks.maintenance.health.checks.smart import Drive, parse_drives
-from nornir_stack.tasks.maintenance.health.checks.units import FailedUnit, is_stopped_service, parse_failed_units
+from nornir_stack.tasks.maintenance.health.checks.units import FailedUnit, parse_failed_units
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_readings, parse_sections
+from nornir_stack.tasks.system.systemd.broken_units import is_stopped_service
 
 if TYPE_CHECKING:
     from pathlib import Path
