@@ -31,7 +31,10 @@ def list_cloud_hosts(cloud: Any) -> dict[str, CloudHost]:
         for host, program in found:
             if role := known.get(program):
                 roles[host].add(role)
-    tunnels = {each.host: (each.configuration or {}).get("tunneling_ip") for each in agents}
+    tunnels = {}
+    for agent in agents:  # of a host's agents, only that of Open vSwitch has an address
+        if address := (agent.configuration or {}).get("tunneling_ip"):
+            tunnels[agent.host] = address
     addresses = {each["service"]["host"]: each["host_ip"] for each in hypervisors}
     return {
         host: CloudHost(addresses.get(host) or tunnels.get(host) or "", tuple(sorted(found)))
