@@ -47,7 +47,9 @@ def check_s3_promises(nr: Nornir) -> None:
 
     def swift(method: str, path: str, headers: dict[str, str] | None) -> int:
         options = {"headers": dict(headers or {}), "authenticated": headers is not None, "raise_exc": False}
-        return cloud.read(lambda c: c.session.request(f"{c.object_store.get_endpoint()}/{path}", method, **options).status_code)
+        return cloud.change(
+            lambda c: c.session.request(f"{c.object_store.get_endpoint()}/{path}", method, **options).status_code
+        )
 
     for check in (*s3_promises.CHECKS, partial(s3_promises.a_private_bucket_has_private_parts, swift=swift)):
         s3_promises.run_in_bucket(client, check)
