@@ -7,7 +7,7 @@ keeps the log from which a result gets `changed` and `diff`.
 import math
 import re
 import time
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import cast
@@ -220,6 +220,12 @@ class ChangeGate:
             self._discard_answers()
         self._deadline.check_finished(what)
         return done
+
+    def note_failed(self, paths: Collection[str], *, since: int) -> None:
+        """Note which files of a batch were not written, or not for certain. `since` is the number of `changes` before it."""
+        for position in range(self._first + since, len(self._log.changes)):
+            change = self._log.changes[position]
+            self._log.changes[position] = replace(change, has_failed=change.path in paths)
 
     def note_undone(self, paths: Sequence[str], *, since: int) -> None:
         """Note that these files are restored. `since` is the number of `changes` before they were saved."""

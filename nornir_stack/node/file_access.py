@@ -11,12 +11,13 @@ from nornir.core.task import Task
 from nornir_stack.changes.gate import ChangeGate
 from nornir_stack.changes.log import Change
 from nornir_stack.changes.run_state import overlay_of
-from nornir_stack.commands import Command, Output
+from nornir_stack.commands import Command, CommandError, Output
 from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.connections.shell.protocol import nonce
+from nornir_stack.errors import RefusedError
 from nornir_stack.remote_files.comparison import FileChange
 from nornir_stack.remote_files.shell import attempts, file_commands
-from nornir_stack.remote_files.shell.batches import in_batches, run_together
+from nornir_stack.remote_files.shell.batches import Step, in_batches, run_together
 from nornir_stack.remote_files.states import DIFF_BYTES, LINK, FileState, new_directory, require_regular
 from nornir_stack.secret import reveal
 
@@ -26,7 +27,7 @@ LONG_SECONDS = 6 * 3600.0  # for a command that reads or loads a file of any siz
 _MAX_LINKS = 40  # path_resolution(7)
 
 type Plan = Callable[[FileState | None], FileChange | None]
-type Join = Callable[[Sequence[FileChange]], list[Command]]
+type Join = Callable[[Sequence[FileChange]], list[Step]]
 type Describe = Callable[[Output], list[str]]
 
 
@@ -179,12 +180,26 @@ class HostFiles:
         """
         planned = [change for change in changes if change]
         for batch in in_batches(planned, lambda change: len(reveal(change.command.stdin))):
-            commands = join(batch) if join else [change.command for change in batch]
-            send = partial(self._send_together, commands, CHANGE_SECONDS)
+            self._apply_batch(batch, join(batch) if join else [Step(change.command, [change.path]) for change in batch])
+        return bool(planned)
+
+    def _apply_batch(self, batch: Sequence[FileChange], steps: Sequence[Step]) -> None:
+        unfinished = {change.path for change in batch}
+
+        def send() -> None:
+            outputs = run_together([step.command for step in steps], lambda command: self._run(command, CHANGE_SECONDS, None))
+            for step, output in zip(steps, outputs, strict=False):
+                file_commands.check_output(self._host, output)
+                unfinished.difference_update(step.paths)
+
+        earlier = len(self._gate.changes)
+        try:
             for change in batch:  # each one passes the gate before anything is sent
                 self.change(change.command.line, send if change is batch[-1] else _nothing, diff=change.diff, path=change.path)
                 self.note(change.path, change.now, change.then)
-        return bool(planned)
+        except CommandError, RefusedError:
+            self._gate.note_failed(unfinished, since=earlier)
+            raise
 
     def ensure(self, path: str, plan: Plan, plain: Command, *, ignore_pending: bool) -> bool:
         """Read a file, and make the change that `plan` returns for its state. Return whether there was one.

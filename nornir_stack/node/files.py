@@ -1,5 +1,6 @@
 """The methods of `Node` that read, write, edit and remove files."""
 
+import posixpath
 from collections.abc import Callable, Mapping
 from functools import partial, wraps
 from typing import cast
@@ -132,6 +133,8 @@ class FileNode(BaseNode):
             owner: As for `write_file`.
             ignore_pending: See the class.
         """
+        if len({posixpath.normpath(path) for path in contents}) < len(contents):
+            raise UsageError("write_files: two of the paths name the same file. Keep one of them.")
         wanted = {}
         for path, content in contents.items():
             _require_content(path, content)

@@ -16,9 +16,10 @@ MIN_LENGTH = 4  # shorter values would hide half of every text
 _UNIQUE_LENGTH = 12  # a secret of this length is not in a file by chance
 # Such as admin, Debian, db-node1, ROOT or 3306, but not a word with a year.
 _ORDINARY_WORD = re.compile(r"([A-Z]?[a-z_.-]*|[A-Z_]*)(\d{0,3}(\.\d*)*)|[\d.]*")
-_BACKSLASH_CODE = re.compile(r"(?:\\+(?:x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U000[0-9a-fA-F]{5}|[0-3][0-7]{2}))+")
+# A search begins only at the first of many backslashes. Otherwise its time would grow with the square of their number.
+_BACKSLASH_CODE = re.compile(r"(?<!\\)(?:\\++(?:x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U000[0-9a-fA-F]{5}|[0-3][0-7]{2}))+")
 # What quoting and wrapping add, and the characters in which the alphabets of Base64 differ.
-_FILLER = re.compile(r"(?:\\+[nrt])|[\s\\'\"+/_=-]")
+_FILLER = re.compile(r"(?<!\\)\\++[nrt]|[\s\\'\"+/_=-]")
 _DOUBLED = re.compile(r"(\W)\1+")  # as in $$ and %%
 _JINJA_JSON = str.maketrans({sign: f"\\u{ord(sign):04x}" for sign in "<>&'"})
 _JINJA_XML = str.maketrans({'"': "&#34;", "'": "&#39;"})

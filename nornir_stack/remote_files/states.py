@@ -1,12 +1,14 @@
 """The state of a file on a host, and what it will be after a change."""
 
 import hashlib
+import os
 import stat
 from dataclasses import dataclass, field, replace
 
 from nornir_stack.errors import UsageError
 from nornir_stack.value_parsers import parse_mode
 
+_COPY_NAME_BYTES = 230  # a name has at most 255, with the checksum and the ending of a temporary file
 DIFF_BYTES = 1 << 20  # of a larger file, only the state is read, unless its content is asked for
 LINK = "symbolic link"  # the kind in stat(1). Only a link that leads to nothing has it, since links are followed
 
@@ -68,7 +70,9 @@ class FileState:
     @property
     def copy(self) -> str:
         """The path for a copy of this content. Equal contents have one copy."""
-        return f"{self.store}/replaced{self.path}.{self.checksum[:12]}"
+        folder, _, name = self.path.rpartition("/")
+        short_name = os.fsdecode(os.fsencode(name)[:_COPY_NAME_BYTES])
+        return f"{self.store}/replaced{folder}/{short_name}.{self.checksum[:12]}"
 
 
 def checksum_of(content: bytes) -> str:

@@ -4,6 +4,7 @@ import secrets
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from nornir_stack.commands import Command, Output, sh
 from nornir_stack.secret import reveal
@@ -22,6 +23,13 @@ for call; do
     printf %s "$mark"
 done
 """
+
+
+class Step(NamedTuple):
+    """A command, and the files that it changes."""
+
+    command: Command
+    paths: Sequence[str]
 
 
 def in_batches[T](items: Iterable[T], size_of: Callable[[T], int]) -> Iterator[list[T]]:

@@ -11,6 +11,7 @@ from typing import Literal
 from nornir_stack.commands import Command
 from nornir_stack.remote_files.comparison import FileChange
 from nornir_stack.remote_files.shell import file_commands
+from nornir_stack.remote_files.shell.batches import Step
 from nornir_stack.remote_files.states import checksum_of
 from nornir_stack.secret import reveal
 
@@ -58,7 +59,7 @@ def create_entries(top: str, entries: Sequence[NewEntry], *, owner: str, label: 
     )
 
 
-def join_creations(changes: Sequence[FileChange], *, missing: Collection[str], owner: str) -> list[Command]:
+def join_creations(changes: Sequence[FileChange], *, missing: Collection[str], owner: str) -> list[Step]:
     """Return the commands for writes, but only one for many new files of a folder.
 
     Args:
@@ -71,10 +72,11 @@ def join_creations(changes: Sequence[FileChange], *, missing: Collection[str], o
         if change.then and change.path in missing and change.path == posixpath.normpath(change.path):
             folder, name = posixpath.split(change.path)
             new_files[folder].append(NewEntry("file", name, change.then.mode, reveal(change.command.stdin)))
-    commands, created = [], set[str]()
+    steps, created = [], set[str]()
     for folder, entries in new_files.items():
         if len(entries) >= _MANY_FILES:
             label = f"write {len(entries)} files in {folder}"
-            commands.append(create_entries(folder, entries, owner=owner, label=label, stage=entries[0].name))
-            created.update(posixpath.join(folder, entry.name) for entry in entries)
-    return commands + [change.command for change in changes if change.path not in created]
+            paths = [posixpath.join(folder, entry.name) for entry in entries]
+            steps.append(Step(create_entries(folder, entries, owner=owner, label=label, stage=entries[0].name), paths))
+            created.update(paths)
+    return steps + [Step(change.command, [change.path]) for change in changes if change.path not in created]

@@ -264,6 +264,27 @@ def test_many_new_files_keep_each_byte_and_count_as_ours(host):
     assert [change.description for change in host.changes] == [f"write {path}" for path in contents]
 
 
+@pytest.mark.parametrize("missing", ["a", "abc"])
+def test_a_failed_set_reports_only_the_written_files_as_made(host, missing):
+    names = ["1", "2", "3", *(f"missing/{name}" for name in missing), "sub/last"]
+    (host.root / "sub").mkdir()
+    report = host.run(write_files, contents={f"{host.root}/{name}": "x" for name in names})
+    assert report.stages[0].hosts[0].tasks[0].failed_changes == tuple(f"write {host.root}/{name}" for name in names[3:])
+    assert sorted(read_tree(host.root)) == ["1", "2", "3", "sub"]
+
+
+def test_two_spellings_of_a_path_are_refused(host):
+    assert "the same file" in host.refusal(write_files, contents={f"{host.root}/a": "1", f"{host.root}//a": "2"})
+    assert read_tree(host.root) == {}
+
+
+def test_a_file_with_the_longest_name_can_be_replaced(host):
+    path = host.root / ("é" * 127)
+    path.write_text("of others")
+    assert host.run(write_files, contents={str(path): "new"}).ok
+    assert path.read_text() == "new"
+
+
 def test_many_new_files_share_their_programs_and_hide_their_secrets(host):
     contents = {f"{host.root}/a": "1", f"{host.root}/b": "2", f"{host.root}/c": Secret(literal="correct-horse-battery")}
     assert host.run(write_files, contents=contents).ok
