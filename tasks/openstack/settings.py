@@ -64,14 +64,14 @@ class HttpsCertificate:
 class OpenStackSettings:
     """A host of the cloud: the key `openstack` of the roles controller, network, compute and storage.
 
-    Only `openstack.deploy` and `packstack.deploy` need these settings. All passwords of services are derived from `secret`.
+    The repairs of a cloud that others installed need none of these settings. All passwords of services are derived from `secret`.
     """
 
     key: ClassVar[str] = "openstack"
 
     address: Address | None = None  # where other hosts reach this one; None: its hostname
     network: Text | None = None  # the inventory's network that must contain the address
-    dns_name: Domain | None = None  # of the consoles of a cloud that others installed; None: the controller's address
+    dns_name: Domain | None = None  # only for a cloud that others installed: the name in the URLs of its consoles
     # The certificate of the dashboard, the public endpoints and the consoles. true: the library creates it.
     https: HttpsCertificate | bool = True
     secret: Secret | None = None
