@@ -49,12 +49,14 @@ class HostServices:
         services: Services that listen on the host.
         answers: URL, such as `http://10.0.0.11:8080`, to its answer.
         virtual_ip: The virtual IP of a load balancer. Empty on other hosts.
+        virtual_name: The DNS name of that virtual IP, if it has one.
     """
 
     addresses: tuple[str, ...] = ()
     services: tuple[ListeningService, ...] = ()
     answers: Mapping[str, ProbeResult] = field(default_factory=dict)
     virtual_ip: str = ""
+    virtual_name: str = ""
 
     @property
     def own_kinds(self) -> set[str]:
@@ -83,13 +85,17 @@ def service_status(
         for address, port in parse_listeners(listeners)
         if port in checked and address != API_GATEWAY and (service := _identify(node, address, port))
     ]
-    is_balancer = node.host.has_parent_group("loadbalancer")
+    virtual_ip = virtual_name = ""
+    if node.host.has_parent_group("loadbalancer"):
+        balancer = settings_of(node.host, LoadBalancer)
+        virtual_ip, virtual_name = str(balancer.virtual_address), balancer.name or ""
     return node.result(
         HostServices(
             addresses=tuple(line.split()[3] for line in addresses.splitlines()),
             services=tuple(dict.fromkeys(services)),
             answers={url: probe_service(node, url) for url in places},
-            virtual_ip=str(settings_of(node.host, LoadBalancer).virtual_address) if is_balancer else "",
+            virtual_ip=virtual_ip,
+            virtual_name=virtual_name,
         )
     )
 

@@ -33,8 +33,11 @@ def find_base_url(kind: str, old: str, hosts: Survey[HostServices], address: str
     if not services:
         raise RefusedError(f"{kind} listens on none of these hosts: {', '.join(hosts) or 'no host answered'}. Start it")
     for host, several in services.items():
-        if hosts[host].virtual_ip:
-            return BaseUrl(several[0].scheme, hosts[host].virtual_ip, several[0].port)
+        found, service = hosts[host], several[0]
+        if found.virtual_name and service.scheme == "https":  # clients check the certificate against the name
+            return BaseUrl(service.scheme, found.virtual_name, service.port)
+        if found.virtual_ip:
+            return BaseUrl(service.scheme, found.virtual_ip, service.port)
     if len(services) > 1:
         raise RefusedError(f"{kind} listens on {join_words(services)}. Name the right address with address=")
     ((host, several),) = services.items()

@@ -16,6 +16,7 @@ from nornir_stack.tasks.openstack.keystone.endpoint_check import (
 )
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import check_path, probe_url
 from nornir_stack.tasks.openstack.keystone.endpoints import find_keystone_urls
+from nornir_stack.tasks.openstack.keystone.service_address import find_base_url
 from nornir_stack.tasks.openstack.service_probe import HostServices, ListeningService, parse_listeners
 
 SWIFT, S3 = CatalogService("1", "swift", "object-store"), CatalogService("2", "swift_s3", "s3")
@@ -332,3 +333,10 @@ def test_parse_listeners() -> None:
     """ss prints addresses of both families in several forms."""
     told = (("", 8080), ("10.0.0.11", 5000), ("127.0.0.53", 53), ("", 22), ("", 80), ("127.0.0.1", 3306), ("fd00::1", 8888))
     assert parse_listeners(LISTENERS) == told
+
+
+@pytest.mark.parametrize(("scheme", "url"), [("https", "https://services.test:9292"), ("http", "http://10.0.0.100:9292")])
+def test_a_service_with_tls_is_reached_by_the_name_of_its_virtual_ip(scheme: str, url: str) -> None:
+    services = (ListeningService("image", "10.0.0.100", 9292, scheme),)
+    hosts = Survey({"c1": HostServices(services=services, virtual_ip="10.0.0.100", virtual_name="services.test")})
+    assert str(find_base_url("image", "", hosts, "")) == url
