@@ -30,7 +30,7 @@ LISTEN = 'for port; do systemd-run --quiet nc -dlk "$port"; done'
 EXPECTED = {
     ("c1", 5671): {"n1", "n2"},
     ("c1", 443): {"n1", "n2", "stranger"},
-    ("c1", 25671): set(),
+    ("c1", 25672): set(),
     ("n1", 5900): {"c1"},
     ("n2", 5900): {"c1"},
     ("n2", 49152): {"n1"},
