@@ -56,6 +56,7 @@ CLOUD_PACKAGES = (
     "ceph-osd",
     "cinder-backup",
     "ethtool",
+    "libisal2",
     "linux-image-cloud-amd64",
     "neutron-ovn-maintenance-worker",
     "neutron-ovn-metadata-agent",

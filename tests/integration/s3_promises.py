@@ -75,6 +75,7 @@ def an_upload_is_checked_or_refused(client, bucket):
     target = {**bucket, "Key": "a"}
     checksum = base64.b64encode(zlib.crc32(b"other").to_bytes(4)).decode()
     assert_error("BadDigest", client.put_object, **target, Body=CONTENT, ChecksumCRC32=checksum)
+    assert_error("BadDigest", client.put_object, **target, Body=CONTENT, ChecksumCRC64NVME="AAAAAAAAAAA=")
     upload, parts = start_upload(client, target)
     complete = client.complete_multipart_upload
     assert_error("NotImplemented", complete, **upload, MultipartUpload=parts, ChecksumCRC32=checksum)

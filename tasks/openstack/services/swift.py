@@ -46,6 +46,7 @@ SWIFT = Service(
         "swift-object",
         "swift-object-expirer",
         "python3-keystonemiddleware",
+        "libisal2",  # without it, s3api refuses the checksum CRC64NVME, which aws-cli sends by default
         "memcached",
         "rsync",
     ),
