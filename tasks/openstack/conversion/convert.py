@@ -49,7 +49,7 @@ def convert_in_place(run: Run, timeout: float) -> None:
         return
     try:
         _convert(run, old, timeout)
-    except Exception:
+    except Exception:  # whatever has failed, the operator needs a cloud that works
         _go_back(run, old, timeout)
         raise
     # The controller is first, because its folder tells whether the conversion has ended.
