@@ -40,8 +40,8 @@ class Run:
     the function with the status `unknown`, and the chain that included it continues.
     """
 
-    def __init__(self, context: RunContext, steps: Steps) -> None:
-        self._context = context
+    def __init__(self, engine: RunContext, steps: Steps) -> None:
+        self._context = engine
         self._steps = steps
         self._decision: Decision | None = None
         self._has_uncertain_read = False
