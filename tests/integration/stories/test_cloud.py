@@ -17,7 +17,7 @@ from keystoneauth1.identity.v3 import ApplicationCredential
 import nornir_stack
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.lab.saves import Save
-from nornir_stack.tasks import maintenance
+from nornir_stack.tasks import maintenance, site
 from scripts.demo_cloud import INVENTORY, ask_instance
 from tests.integration import saved_labs
 from tests.integration.cloud_lab import enter, last_writer_wins, well
@@ -190,10 +190,11 @@ def test_the_status_names_a_broken_service_and_its_repair(demo: Demo, fault: str
     assert "The cloud works" not in status
     if unit == "nova-api":
         assert "frozen" in demo.type("check maintenance.check_health", exit_code=1)
-    repair = f"run system.restart_service unit={unit}.service --limit control1"
+    repair = f"system.restart_service unit={unit}.service --limit control1"
     assert repair in status
-    demo.type(repair)
-    assert "The cloud works" in demo.type("check site.status")
+    demo.type(f"run {repair}")
+    with nornir_stack.open(demo.home / INVENTORY) as nr:
+        wait_for(lambda: site.status().run(nr, dry_run=True).answer.startswith("The cloud works"), 120, "a good status")
 
 
 def lists_resources(demo: Demo) -> bool:
