@@ -381,6 +381,7 @@ def test_the_databases_agree_with_what_has_survived(cloud: Cloud, later: dict[st
         holders = [attachment["server_id"] for attachment in volume.attachments]
         assert (volume.status, volume.size, holders) == ("in-use", size, [later["young"]])
     assert servers["mover"].attached_volumes == []
+    assert alice(lambda c: [port.status for port in c.network.ports(device_id=later["young"])]) == ["ACTIVE"]
     assert alice(lambda c: c.block_storage.get_snapshot(later["late"])).status == "available"
     newcomer = alice(lambda c: create_instance(c, "newcomer"))
     assert newcomer.addresses["main"][0]["addr"] != servers["young"].addresses["main"][0]["addr"]

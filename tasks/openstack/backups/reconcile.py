@@ -126,8 +126,6 @@ def free_allocations(task: Task, *, instances: Sequence[str]) -> None:
 def complete_instances(run: Run, controller: str) -> None:
     """Do what needs the running services: bind the ports of the instances, and count their resources."""
     run.stage("ports and resources", [bind_ports, count_resources], hosts(controller))
-    # nova-compute answers a new binding by saving the ports that it knew before, which are none for a younger instance.
-    run.stage("ports again", [bind_ports], hosts(controller))
 
 
 def bind_ports(task: Task) -> None:
