@@ -8,7 +8,7 @@ from nornir_stack.tasks.ceph.door import CEPH, ceph_service_problems, ceph_state
 from nornir_stack.tasks.galera.door import DB, recover_galera
 from nornir_stack.tasks.maintenance.outage.note import Outage, delete_note, read_note
 from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
-from nornir_stack.tasks.maintenance.patching.upgrade_host import wait_for_boot
+from nornir_stack.tasks.maintenance.patching.upgrade_host import useless_reboot_problems, wait_for_boot
 from nornir_stack.tasks.maintenance.power import start_services
 from nornir_stack.tasks.maintenance.roles import upkeep_in
 from nornir_stack.tasks.maintenance.service_state import service_state
@@ -78,6 +78,9 @@ def end_outage(run: Run, *, outage: Outage) -> None:
     run.stage("check services", [wait_for_boot], hosts(outage.machine, *outage.instance_hosts), after=no_failures)
     if outage.in_turn:
         run.stage("wait for redundancy", [], machine, after=full_redundancy(run.inventory))
+    states = run.read(patch_state, stopped, name="after the reboot").require_all()
+    if outage.boot_id and states[outage.machine].boot_id != outage.boot_id:
+        run.refuse(useless_reboot_problems(states))
 
 
 def _return_to_service(run: Run, stopped: Collection[str]) -> None:

@@ -49,6 +49,7 @@ class Outage:
         instance_hosts: Those of the instances that are hosts of the inventory.
         ceph_host: The host that sets Ceph's flag noout. Empty if Ceph continues, or if an operator has set the flag.
         failed_units: `HOST:UNIT` of the units that had failed before.
+        boot_id: Of the machine, before its reboot.
         in_turn: The other machines keep the cloud working meanwhile.
         disabled_nodes: The compute nodes that were enabled, and get no instances until the end.
     """
@@ -61,6 +62,7 @@ class Outage:
     instance_hosts: Sequence[str] = ()
     ceph_host: str = ""
     failed_units: Sequence[str] = ()
+    boot_id: str = ""
     in_turn: bool = False
     disabled_nodes: Sequence[str] = ()
 

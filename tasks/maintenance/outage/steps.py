@@ -6,8 +6,8 @@ from dataclasses import replace
 from nornir_stack import Chain, Run, Survey, bind, hosts
 from nornir_stack.tasks.ceph.door import CEPH, has_noout, set_noout
 from nornir_stack.tasks.maintenance.outage.note import UNIT, Outage, resume_at_boot, write_note
-from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
-from nornir_stack.tasks.maintenance.patching.upgrade_host import reboot_after_exit, reboot_host, useless_reboot_problems
+from nornir_stack.tasks.maintenance.patching.state import PatchState
+from nornir_stack.tasks.maintenance.patching.upgrade_host import reboot_after_exit, reboot_host
 from nornir_stack.tasks.maintenance.resume import end_outage
 from nornir_stack.tasks.vm.door import active_vms, shut_down_vms
 
@@ -24,7 +24,7 @@ def is_agreed(run: Run, machine: str, effect: str, agreed: Collection[str]) -> b
 
 
 def with_state_before(run: Run, outage: Outage, before: Survey[PatchState]) -> Outage:
-    """Add what must be as before when the outage ends: Ceph's flag, and the failed units."""
+    """Add what must be as before when the outage ends: Ceph's flag, and the failed units. Also add the present boot."""
     if ceph_hosts := (hosts(*outage.hosts) & CEPH).resolve(run.inventory):
         flags = run.read(has_noout, hosts(ceph_hosts[0]), name="flags of Ceph", allow_missing=True).require_all()
         if not flags[ceph_hosts[0]]:
@@ -32,7 +32,7 @@ def with_state_before(run: Run, outage: Outage, before: Survey[PatchState]) -> O
     failed_units = []
     for host, state in before.items():
         failed_units += [f"{host}:{unit}" for unit in state.failed_units]
-    return replace(outage, failed_units=failed_units)
+    return replace(outage, failed_units=failed_units, boot_id=before[outage.machine].boot_id)
 
 
 def read_vms(run: Run, machine: str) -> dict[str, str]:
@@ -73,4 +73,3 @@ def stop_vms_and_reboot(run: Run, outage: Outage, *, is_this_machine: bool) -> N
     run.stage("reboot", [bind(reboot_host, always=True)], machine)
     if not run.dry_run:  # it has stopped nothing
         run.include(end_outage(outage=outage))
-        run.refuse(useless_reboot_problems(run.read(patch_state, hosts(*outage.hosts), name="after the reboot")))

@@ -283,6 +283,16 @@ def test_a_unit_continues_after_the_boot(scripted: Script, monkeypatch: pytest.M
     assert host.commands(f"systemctl disable -- {UNIT}")
 
 
+@pytest.mark.parametrize(("boot_id", "fails"), [("1", False), ("2", True)])
+def test_the_unit_fails_if_the_reboot_has_not_helped(scripted, monkeypatch, boot_id, fails):
+    """A machine that has not rebooted yet only gets its services back."""
+    machine = Machine(scripted, monkeypatch, local="hv1")
+    machine.site.run(patch(reboot=True))
+    machine.updates["hv1"].sections |= {"boot-id": boot_id, "reboot-packages": "libc6"}
+    assert ("hv1 has rebooted, and still needs a reboot" in reasons(machine.site.run(resume()))) == fails
+    assert machine.steps == DOWN + UP
+
+
 def test_nothing_stops_if_no_unit_could_continue(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The inventory was built in Python."""
     machine = Machine(scripted, monkeypatch, local="hv1")
