@@ -78,11 +78,7 @@ def expire_backups(run: Run, store: Store, *, origin: str) -> None:
         run.stage("storage host", [install_restic, protect_store], hosts(keeper))
     snapshots = read_from(run, keeper, find, name="expired backups")
     if snapshots is None:
-        run.warn(
-            [
-                f"No backup expires in {store}. {keeper} needs restic 0.14 or later, and its root must be able to change the store."
-            ]
-        )
+        run.warn([f"No backup expires in {store}. {keeper} needs restic 0.14 or later."])
     if not snapshots:
         return
     run.stage("expire", [bind(delete_snapshots, snapshots=snapshots)], hosts(keeper))

@@ -6,7 +6,7 @@ Each secret of the cloud has its own repository of restic, because a new passwor
 import json
 import re
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
@@ -44,9 +44,11 @@ from nornir_stack.tasks.system.door import derive_all
 from nornir_stack.tasks.vm.door import VMS
 
 SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB
+USER = "cloud-backup"  # of a storage host
 SSH_FOLDER = "/etc/nornir-stack/backup"
 SSH_CONFIG = f"{SSH_FOLDER}/ssh_config"
 SERVE = read_script("serve_store.sh")
+_AS_KEEPER = read_script("as_keeper.sh")
 _RESTIC = read_script("restic.sh")
 _READ = "restic --no-lock --no-cache"  # it writes nothing, so a dry run may use it
 _NO_REPOSITORY, _WRONG_PASSWORD = 10, 12  # restic's manual, "Exit codes"
@@ -139,7 +141,13 @@ def restic(node: Node, script: str, *values: str, label: str, repository: int = 
         place = f"s3:{store.path(repository)}"
         access_key, region, secret_key = store.bucket.access_key, store.bucket.region, store.bucket.secret_key.reveal()
     secrets = Secret(literal=f"{password}\n{secret_key}\n")
-    return sh(_RESTIC + script, place, SSH_CONFIG, access_key, region, *values, stdin=secrets, label=label)
+    command = sh(_RESTIC + script, place, SSH_CONFIG, access_key, region, *values, stdin=secrets, label=label)
+    return _as_keeper(store, command) if is_local else command
+
+
+def _as_keeper(store: Store, command: Command) -> Command:
+    """Wrap a command that opens the folder of a storage host directly."""
+    return replace(command, argv=sh(_AS_KEEPER, store.folder, USER, *command.argv).argv)
 
 
 def run_restic(node: Node, script: str, *values: str, description: str, repository: int = 0, is_local: bool = False) -> None:
@@ -202,7 +210,7 @@ def _used_repositories(node: Node, store: Store, *, is_local: bool) -> set[int]:
         return {number for number, prefix in prefixes.items() if list_bucket_names(node, store.bucket, prefix)}
     label = "list the repositories"
     if is_local:
-        listing = sh(f"SSH_ORIGINAL_COMMAND=list\n{SERVE}", store.folder, label=label)
+        listing = _as_keeper(store, sh(f"SSH_ORIGINAL_COMMAND=list\n{SERVE}", store.folder, label=label))
     else:
         listing = sh('ssh -n -F "$1" store list', SSH_CONFIG, label=label)
     return {_number_of(path) for path in node.read(listing, timeout=_READ_SECONDS).lines}

@@ -249,7 +249,7 @@ def test_the_storage_host_deletes_before_the_backup(new_cloud: NewCloud) -> None
     report = cloud.site.run(site.backup())
     assert cloud.changes("expired", "the manifest") == ["vault: delete expired backups", "host1: save the manifest"]
     (delete,) = cloud.site["vault"].commands("--prune")
-    assert delete.argv[9:] == (f"{failed.label}/databases",)
+    assert delete.argv[-2:] == ("/var/backups/cloud/shop", f"{failed.label}/databases")
     assert (report.exit_code, "Expired backups stay" in report.to_json()) == (3, True)
 
 
