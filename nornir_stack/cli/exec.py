@@ -18,6 +18,7 @@ from nornir_stack.errors import LockedError, UsageError
 from nornir_stack.execution.chain_parts import BoundTask, Stage, bind, interrupts_host
 from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 from nornir_stack.node import Node
+from nornir_stack.node.timeouts import CHANGE_SECONDS
 from nornir_stack.redaction.masking import redact, redact_lines
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.results.report_data import HostReport
@@ -28,6 +29,7 @@ from nornir_stack.selection.limit_patterns import parse_selection
 from nornir_stack.selection.selectors import shell_hosts
 
 _LOCKED = 4
+_NETWORK_SECONDS = 60.0  # an operator who is locked out waits that long
 # Print the files that a shell would run: text whose `#!` line, if it has one, names a shell.
 _READ_SCRIPTS = r"""
 for file; do
@@ -93,9 +95,9 @@ def _task(args: Namespace) -> BoundTask:
     if args.read_only and (is_network or is_restart):
         raise UsageError("This command can change the hosts. Repeat it without --read-only.")
     if is_network:
-        return bind(change_network, script=args.script)
+        return bind(change_network, script=args.script, timeout=args.timeout or _NETWORK_SECONDS)
     task = read if args.read_only else restart if is_restart else change
-    return bind(task, script=args.script, timeout=args.timeout)
+    return bind(task, script=args.script, timeout=args.timeout or CHANGE_SECONDS)
 
 
 def read(task: Task, *, script: str, timeout: float) -> Result[Answer]:
@@ -110,7 +112,7 @@ def change(task: Task, *, script: str, timeout: float) -> Result[Answer]:
     if files := find_script_files(sh(script)):
         texts = node.read(sh(_READ_SCRIPTS, *files, label="read the script files")).stdout
         if find_lockout_command(sh(texts)):
-            return change_network(task, script=script)
+            return change_network(task, script=script, timeout=timeout)
     line = " ".join(script.split())
     ran = f"ran `{line}`, which may have changed the host"
     return _result(node, node.change(sh(script), exit_codes=None, timeout=timeout, description=ran))
@@ -123,11 +125,12 @@ def restart(task: Task, *, script: str, timeout: float) -> Result[Answer]:
 
 
 @interrupts_host
-def change_network(task: Task, *, script: str) -> Result[Answer]:
+def change_network(task: Task, *, script: str, timeout: float) -> Result[Answer]:
     """Run a shell command that can cut the connection. If the host does not answer afterwards, it restores its network."""
     node = Node(task)
-    apply_with_rollback(node, [sh(script)], allow_losses=True)
-    return node.result(Answer(0, "The command ended well, and the host still answers."))
+    output = apply_with_rollback(node, [sh(script)], timeout=timeout, allow_losses=True)
+    lines = [*redact_lines(output), "The command has succeeded, and the host still answers."]
+    return node.result(Answer(0, redact("\n".join(lines))))
 
 
 def _result(node: Node, output: Output) -> Result[Answer]:

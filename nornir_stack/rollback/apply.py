@@ -79,7 +79,7 @@ def apply_with_rollback(
     timeout: float = 60,
     why: Sequence[str] = (),
     allow_losses: bool = False,
-) -> None:
+) -> str:
     """Change the network of a host, and roll back if the host cannot be reached afterwards.
 
         apply_with_rollback(node, [command("ip", "link", "set", "eth1", "mtu", "9000")])
@@ -102,6 +102,9 @@ def apply_with_rollback(
         why: Sentences for the diff: what differs from the declared state, and what goes away.
         allow_losses: Keep the change whatever it removes. This is for steps whose effect is unknown, such as a user's script.
 
+    Returns:
+        What the steps have printed.
+
     Raises:
         RolledBackError: The host has its former network again.
         RollbackError: The host could not restore everything.
@@ -123,12 +126,14 @@ def apply_with_rollback(
         owner=f"a network change on {node.name}, which is rolled back after {timeout:g} s unless it is confirmed",
     )
     announcement = None if allow_losses else [*why, *(step.line for step in steps if isinstance(step, Command))]
+    confirmation = _Confirmation(node, change, check, announcement)
     node.gate.change(
         f"with a rollback after {timeout:g} s: " + "; ".join(step.line for step in change.steps),
-        lambda: _Confirmation(node, change, check, announcement).run(),
+        confirmation.run,
         connect=lambda: node.connection,
         diff=_diff(steps, now, why),
     )
+    return confirmation.output
 
 
 def _trace(node: Node, step: WriteFile, now: FileState | None) -> WriteFile:
@@ -161,7 +166,7 @@ class _RollbackState:
         exit_code: That of the steps, '' until they end.
         trigger: `timer`, or `late` after a reboot.
         problems: What the rollback could not restore.
-        output: The end of the output of the steps.
+        output: That of the steps.
     """
 
     word: str
@@ -181,6 +186,7 @@ class _Confirmation:
         self, node: Node, change: scripts.NetworkChange, check: NetworkCheck | None, announcement: Sequence[str] | None
     ) -> None:
         self._node, self._change, self._check = node, change, check
+        self.output = ""  # of the steps
         self._announcement = announcement  # None: any loss is allowed
         self._before = Snapshot()
         self._what = f"confirm the network change on {node.name}, which is rolled back after {change.timeout:g} s"
@@ -247,6 +253,7 @@ class _Confirmation:
             if now.word not in {"pending", "starting"}:
                 raise ConnectError("The change was not confirmed in time.")
             if now.exit_code:
+                self.output = now.output
                 return
             self._problem = f"The steps did not end within {self._change.timeout:g} s."
             if time.monotonic() + _MIN_PAUSE > self._end:
@@ -319,7 +326,7 @@ class _Confirmation:
     def _read_state(self, shell: ShellConnection) -> _RollbackState:
         first, _, output = self._run_script(shell, scripts.READ_STATE).stdout.partition("\n")
         word, exit_code, trigger, problems = [*first.split(None, 3), "", "", "", ""][:4]
-        return _RollbackState(word, exit_code.strip("-"), trigger, problems.strip("; "), redacted_end(output, 800))
+        return _RollbackState(word, exit_code.strip("-"), trigger, problems.strip("; "), output)
 
     def _raise_outcome(self, locks: dict[str, str]) -> None:
         """Wait for the end of the rollback, and raise an error with its reason. Return if the change was confirmed after all."""
@@ -361,7 +368,7 @@ class _Confirmation:
 
     def _raise_rolled_back(self, shell: ShellConnection, now: _RollbackState, why: str) -> None:
         if now.exit_code not in {"", "0"}:
-            why = f"A step ended with exit code {now.exit_code}: {now.output}"
+            why = f"A step ended with exit code {now.exit_code}: {redacted_end(now.output, 800)}"
         elif now.trigger == "late":
             why = "The host rebooted before the confirmation."
         if now.problems:

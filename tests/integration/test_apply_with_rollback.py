@@ -71,10 +71,9 @@ def left_over(lab: Lab) -> str:
     return inside(lab, f"ls -d {ROLLBACK_FOLDER} {ROLLBACK_FOLDER}.* {units} 2>/dev/null; {listing}")
 
 
-def change(task: Task, *, steps: Sequence[Step], within: float = WITHIN, **words: Any) -> Result[None]:
+def change(task: Task, *, steps: Sequence[Step], within: float = WITHIN, **words: Any) -> Result[str]:
     node = Node(task)
-    apply_with_rollback(node, steps, timeout=within, **words)
-    return node.result()
+    return node.result(apply_with_rollback(node, steps, timeout=within, **words))
 
 
 def do(nr: Nornir, *steps: Step, **words: Any) -> Any:
@@ -115,13 +114,14 @@ def test_a_right_change_stays_and_leaves_nothing(lab: Lab, nr: Nornir) -> None:
         command("mkdir", "-p", path.rpartition("/")[0]),
         WriteFile(path, "[Network]\nAddress=10.99.0.1/24\n"),
         command("networkctl", "reload"),
+        command("echo", "reloaded"),
     ]
 
     def there(node: Node) -> list[str]:
         return [] if "10.99.0.1/24" in node.read("ip", "-o", "address", "show", "dev", "host0").stdout else ["no address"]
 
     result = do(nr, *steps, check=there)
-    assert result.changed
+    assert (result.changed, result.value) == (True, "reloaded\n")
     assert left_over(lab) == ""
     assert inside(lab, f"ls -I written -I replaced {HOST_FOLDER}") == ""
     time.sleep(WITHIN)  # nothing must happen in this time

@@ -96,7 +96,7 @@ examples:
         action="store_true",
         help="the command changes nothing, so it may run while another run works on the hosts",
     )
-    add_timeout(execute, "end the command on a host after this time (default: 900)", default=900.0)
+    add_timeout(execute, "end the command on a host after this time (default: 900, and 60 for a typed change of the network)")
     add_forks(execute)
     add_output(execute)
     add_verbose(execute, "-vv: show each command that is sent to a host, and its answer")

@@ -71,8 +71,8 @@ def add_limit(parser: argparse.ArgumentParser, text: str) -> None:
     complete_with(limit, complete_limit)
 
 
-def add_timeout(parser: argparse.ArgumentParser, text: str, default: float | None = None) -> None:
-    parser.add_argument("--timeout", type=partial(seconds_of, allow_zero=False), default=default, metavar="SECONDS", help=text)
+def add_timeout(parser: argparse.ArgumentParser, text: str) -> None:
+    parser.add_argument("--timeout", type=partial(seconds_of, allow_zero=False), metavar="SECONDS", help=text)
 
 
 def add_forks(parser: argparse.ArgumentParser) -> None:

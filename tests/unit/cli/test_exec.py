@@ -90,7 +90,7 @@ def test_a_command_that_can_cut_the_connection_runs_with_a_rollback(
     """It runs apart from the connection. A command that only reads the network runs as usual."""
     steps: list[str] = []
     monkeypatch.setattr(
-        exec_command, "apply_with_rollback", lambda node, commands, **_: steps.append(f"{node.name} {commands[0]}")
+        exec_command, "apply_with_rollback", lambda node, commands, **_: steps.append(f"{node.name} {commands[0]}") or ""
     )
     code, out = printed(capsys, "ip link set eth9 mtu 9000", "--limit", "db1")
     assert (code, steps) == (0, ["db1 ip link set eth9 mtu 9000"])
@@ -118,13 +118,24 @@ def test_a_script_file_that_can_cut_the_connection_runs_with_a_rollback(
     has_rollback: bool,
 ) -> None:
     steps: list[str] = []
-    monkeypatch.setattr(exec_command, "apply_with_rollback", lambda _, commands, **__: steps.append(str(commands[0])))
+    monkeypatch.setattr(exec_command, "apply_with_rollback", lambda _, commands, **__: steps.append(str(commands[0])) or "")
     file = place / "script"
     file.write_text(text)
     file.chmod(0o755)
     code, out = printed(capsys, f"{start}{file}", "--limit", "db1")
     assert (code, steps) == (0, [f"{start}{file}"] if has_rollback else [])
     assert ("the host still answers" in out) is has_rollback
+
+
+@pytest.mark.parametrize(
+    ("is_file", "options", "seconds"), [(False, (), 60), (False, ("--timeout", "1h"), 3600), (True, (), 900)]
+)
+def test_a_command_with_a_rollback_keeps_its_time_and_its_output(monkeypatch, capsys, place, *, is_file, options, seconds):
+    """A long script may have one line about the network. The timer must not end it halfway."""
+    monkeypatch.setattr(exec_command, "apply_with_rollback", lambda *_, timeout, **__: f"it had {timeout:g} s\n")
+    line = "false && ifdown eth9"
+    (place / "script").write_text(line)
+    assert f"it had {seconds} s" in printed(capsys, f"sh {place}/script" if is_file else line, "--limit", "db1", *options)[1]
 
 
 def test_hosts_of_one_role_restart_one_after_the_other(place: Path, capsys: pytest.CaptureFixture[str]) -> None:

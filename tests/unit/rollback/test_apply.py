@@ -312,7 +312,9 @@ def test_only_the_record_is_deleted(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["other"]
 
 
-@pytest.mark.parametrize(("step", "printed"), [("true", ["pending 0"]), ("exit 3", ["start rollback", "pending 3"])])
+@pytest.mark.parametrize(
+    ("step", "printed"), [("echo said", ["pending 0", "said"]), ("exit 3", ["start rollback", "pending 3"])]
+)
 def test_a_failed_step_starts_the_rollback(tmp_path: Path, step: str, printed: list[str]) -> None:
     """The host does not wait for the timer, and leaves out the later steps."""
     state = waiting(tmp_path)
@@ -320,7 +322,7 @@ def test_a_failed_step_starts_the_rollback(tmp_path: Path, step: str, printed: l
     systemctl = f'systemctl() {{ [ "$3" != {scripts.UNIT}.service ] || echo "$1 rollback"; }}\n'
     said = on_node(tmp_path, systemctl + scripts._read("apply.sh")).stdout + on_node(tmp_path, scripts.READ_STATE).stdout
     assert said.strip().splitlines() == printed
-    assert (tmp_path / "later").exists() == (step == "true")
+    assert (tmp_path / "later").exists() == (step == "echo said")
 
 
 def test_a_restoring_command_that_fails_is_written_down(tmp_path: Path) -> None:

@@ -163,7 +163,7 @@ def test_the_error_has_the_first_problem_of_a_change(site, changes):
     assert "was rolled back. The steps did not end within 60 s." in reasons(site.run(applying()))
 
 
-@pytest.mark.parametrize("task", [bind(restart, script="true", timeout=5), bind(change_network, script="true")])
+@pytest.mark.parametrize("task", [bind(restart, script="true", timeout=5), bind(change_network, script="true", timeout=60)])
 def test_exec_interrupts_one_host_of_a_role_at_a_time(
     scripted: Script, monkeypatch: pytest.MonkeyPatch, task: BoundTask
 ) -> None:
