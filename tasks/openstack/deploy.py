@@ -120,7 +120,8 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
     old_site = next(filter(None, controllers.values()), None)
     refuse_partial_move(run)
 
-    run.include(deploy_firewall())
+    if not (run.dry_run and run.has_included(deploy_firewall())):  # it would show the same changes again
+        run.include(deploy_firewall())
     run.stage("secret", [record_secret], CONTROLLER)
     _deploy_foundation(run, topology)
     order = _deploy_keystone(run, topology, timeout)

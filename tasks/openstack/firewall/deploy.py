@@ -114,7 +114,7 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
 
 
 def update_firewall(run: Run) -> None:
-    """Update the rules before tenants get addresses or networks that the present rules may admit. A cloud without rules gets none."""
+    """Update the rules before hosts join, or tenants get addresses that the present rules may admit. A cloud without rules gets none."""
     if run.has_included(deploy_firewall()):  # a dry run would show the same changes again
         return
     outdated = run.read(has_old_rules, CLOUD_HOSTS, name="firewall rules", allow_missing=True)

@@ -8,6 +8,7 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settin
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.declared.nova_settings import NovaSettings
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
+from nornir_stack.tasks.openstack.firewall.deploy import update_firewall
 from nornir_stack.tasks.openstack.installation.access import describe_access, read_access
 from nornir_stack.tasks.openstack.installation.public_address import (
     public_address_problems,
@@ -40,10 +41,11 @@ def prepare_cloud(run: Run) -> None:
 
 
 def prepare_hosts(run: Run) -> None:
-    """Let the hosts know each other by name, and agree on the time."""
+    """Let the hosts know each other by name, admit each other, and agree on the time."""
     # An existing cloud of another shape is refused before its controller gets a database cluster.
     run.stage("controller", [inspect_controller], CONTROLLER)
     run.stage("names", [system.hosts_file], CONTROLLER | NETWORK | COMPUTE | STORAGE)
+    update_firewall(run)  # in a provider network, the present rules keep a new host out of Ceph and Galera
     synchronize_clocks(run, CONTROLLER | NETWORK | COMPUTE | STORAGE)
 
 

@@ -24,6 +24,7 @@ from nornir_stack.tasks.openstack.firewall.deploy import (
 )
 from nornir_stack.tasks.openstack.firewall.ports import has_private_floating_ips, host_ports
 from nornir_stack.tasks.openstack.firewall.rules import render_rules
+from nornir_stack.tasks.openstack.installation.steps import prepare_hosts
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
 from nornir_stack.tasks.system.firewalls.deny_tables import reload_drop_in
 from tests import ROOT
@@ -196,6 +197,15 @@ def test_only_old_rules_are_updated(site: Site, rules: str | None, *, is_updated
     if is_updated:
         host.files[RULES] = rules_of(host)
         assert site.run(update()).changed == ()
+
+
+def test_old_rules_are_updated_before_a_host_joins_ceph(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """In a provider network, they admit only the hosts that they name."""
+    for name in ("inspect_controller", "system.hosts_file", "synchronize_clocks"):
+        monkeypatch.setattr(f"nornir_stack.tasks.openstack.installation.steps.{name}", lambda *_: None)
+    site["control1"].files[RULES] = "old rules"
+    report = site.run(chain(hosts=CLOUD)(prepare_hosts)())
+    assert [stage.name for stage in report.stages if stage.changed] == ["openstack.deploy_firewall/firewall"]
 
 
 def test_a_dry_run_shows_the_new_rules_once(site: Site) -> None:
