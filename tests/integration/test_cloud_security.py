@@ -33,6 +33,7 @@ INTERNAL_ADDRESS, PUBLIC_ADDRESS = 10, 20
 AS_CHASSIS = (
     "ovn-sbctl --timeout=20 -p /etc/nornir-stack/ovn/host.pem -c /etc/nornir-stack/ovn/host.pem -C /etc/nornir-stack/ovn/ca.pem"
 )
+LIST_ROLES = 'for _ in $(seq 10); do curl -fsS -H "X-Auth-Token: $1" https://services.demo.internal:5000/v3/roles || exit; done'
 DATABASE_LOGIN = (
     'MYSQL_PWD="$1" mariadb --no-defaults -h services.demo.internal -u nova "$2" --skip-ssl-verify-server-cert -e "DO 1"'
 )
@@ -50,7 +51,7 @@ def test_an_instance_reaches_only_https(cloud: Cloud) -> None:
 
 
 def test_a_later_instance_reaches_only_https(cloud: Cloud) -> None:
-    """Its floating IP is outside of the pool, so the rules of the deployment would take it for a private address."""
+    """Its floating IP is outside of the pool, and was not declared at the deployment."""
     later = cloud.address(HELLO - 1)
     entry = f"        later: {{project: main, image: tiny, flavor: tiny, floating_ip_network: public, floating_ip: {later}}}\n"
     cloud.edit("hosts", "        hello: ", f"{entry}        hello: ")
@@ -66,7 +67,7 @@ def test_a_later_instance_reaches_only_https(cloud: Cloud) -> None:
 
 
 def test_a_larger_pool_reaches_only_https(cloud: Cloud) -> None:
-    """An instance gets an address from the new part of the pool, which was private before."""
+    """An instance gets an address from the new part of the pool."""
     later = cloud.address(201)
     cloud.edit("hosts", f"end: {cloud.address(200)}", f"end: {later}")
     well(cloud.run(neutron.deploy_networks()))
@@ -124,8 +125,11 @@ def test_wrong_passwords_lock_out_only_people(cloud: Cloud) -> None:
 
 
 def test_keystone_does_not_mix_up_two_users(cloud: Cloud) -> None:
-    """An application credential gets the roles of the token with which it is created. An administrator works at the same time."""
-    admin, alice = cloud.login("admin"), cloud.login("alice")
+    """An application credential gets the roles of the token with which it is created. An administrator works at the same time.
+
+    The administrator is on host1, because the requests of one address wait for each other.
+    """
+    token, alice = cloud.login("admin")(lambda c: c.auth_token), cloud.login("alice")
     path = f"/users/{alice(lambda c: c.current_user_id)}/application_credentials"
 
     def create_credential(api: Any) -> int:
@@ -134,7 +138,7 @@ def test_keystone_does_not_mix_up_two_users(cloud: Cloud) -> None:
     with ThreadPoolExecutor(1) as pool:
         statuses = pool.submit(lambda: {alice(create_credential) for _ in range(20)})
         while not statuses.done():
-            admin(lambda c: c.identity.get("/roles"))
+            enter(cloud.lab, "host1", LIST_ROLES, token)
     assert statuses.result() == {201}
 
 
