@@ -5,6 +5,7 @@ A container takes the place of the control VM, as one_host.py explains.
 
 from __future__ import annotations
 
+import re
 import socket
 import ssl
 import sys
@@ -68,7 +69,8 @@ def test_the_control_vm_answers(user: User) -> None:
     size, *nics = user.ssh(
         "root@192.168.10.11", "df -BG --output=size / | tail -n 1; cd /sys/class/net; echo eth*", jump=True
     ).split()
-    assert (int(size.removesuffix("G")) > 90, nics) == (True, list(NICS["control1"]))
+    (declared,) = re.findall(r"(?m)^      disk: (\d+)G # also for objects", (user.folder / "inventory/hosts.yaml").read_text())
+    assert (int(size.removesuffix("G")) > 0.9 * int(declared), nics) == (True, list(NICS["control1"]))
 
 
 def test_an_instance_boots_from_ceph(user: User) -> None:
