@@ -1,10 +1,14 @@
 # shellcheck shell=sh
 # Print the name of this hypervisor, and all its VMs with their states, as one XML document. This follows ask_libvirt.sh.
-if [ ! -S /run/libvirt/libvirt-sock ]; then
+if ! command -v libvirtd >/dev/null && ! command -v virsh >/dev/null; then
     echo "<node/>"
     exit 0
 fi
-name=$(ask_libvirt hostname) && vms=$(ask_libvirt list --all --uuid) || exit
+if ! name=$(ask_libvirt hostname); then
+    echo "libvirt does not answer, so the guests are unknown. Start it with 'systemctl start libvirtd', and run site.restore again." >&2
+    exit 1
+fi
+vms=$(ask_libvirt list --all --uuid) || exit
 saved=$(ask_libvirt list --all --uuid --with-managed-save) || exit
 echo "<node name='$name'>"
 for vm in $vms; do

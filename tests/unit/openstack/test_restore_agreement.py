@@ -60,7 +60,7 @@ def read_guest(folder, state, *, is_saved=False):
         "dumpxml": 'cat "$5"',
     }
     shell.replace("virsh", 'case "$*" in ' + " ".join(f"*{word}*) {answer} ;;" for word, answer in answers.items()) + " esac")
-    (found,) = parse_guests(shell.run(_READ.replace("! -S /run/libvirt/libvirt-sock", "! -e ours")).stdout, "host1")
+    (found,) = parse_guests(shell.run(_READ).stdout, "host1")
     return found
 
 
@@ -92,6 +92,14 @@ def test_the_definition_of_a_guest_tells_what_nova_knew(tmp_path):
 )
 def test_a_shutdown_differs_from_a_power_cut(tmp_path, text, state):
     assert read_guest(tmp_path, text, is_saved=state == "suspended").state == state
+
+
+def test_only_a_host_without_libvirt_has_no_guests(tmp_path):
+    shell = Shell(tmp_path)
+    assert parse_guests(shell.run(f"PATH=bin\n{_READ}").stdout, "host1") == ()
+    shell.replace("virsh", "exit 1")
+    output = shell.run(_READ)
+    assert (output.returncode, "systemctl start libvirtd" in output.stderr) == (1, True)
 
 
 def test_nothing_changes_if_nothing_has_happened():
