@@ -107,6 +107,9 @@ def parse_guests(text: str, host: str) -> tuple[Guest, ...]:
 
 
 def _parse_guest(vm: ET.Element, nova: ET.Element, host: str, node: str) -> Guest:
+    is_rescued = len(vm) > 1
+    if is_rescued:  # the second definition has the devices that it gets back
+        vm.remove(vm[0])
     uuid = vm.findtext("domain/uuid", "")
     own_prefix = f"{pools.INSTANCES}/{uuid}_"
     disks, volumes, buses = {}, [], {}
@@ -126,7 +129,7 @@ def _parse_guest(vm: ET.Element, nova: ET.Element, host: str, node: str) -> Gues
         number=int(digits, 16) if set(digits) <= set("0123456789abcdef") else 0,  # the operator may have another template
         host=host,
         node=node,
-        state=_parse_state(vm.attrib["state"], has_rescue_disk="disk.rescue" in disks),
+        state=_parse_state(vm.attrib["state"], is_rescued=is_rescued),
         defined=nova.findtext("{*}creationTime", ""),
         project=_attribute(nova, "{*}owner/{*}project", "uuid"),
         user=_attribute(nova, "{*}owner/{*}user", "uuid"),
@@ -145,7 +148,7 @@ def _attribute(element: ET.Element, path: str, name: str) -> str:
     return "" if child is None else child.get(name, "")
 
 
-def _parse_state(text: str, *, has_rescue_disk: bool) -> GuestState:
+def _parse_state(text: str, *, is_rescued: bool) -> GuestState:
     if text in {"shut off (shutdown)", "shut off (destroyed)"}:
         return "stopped"
     if text == "saved":
@@ -154,7 +157,7 @@ def _parse_state(text: str, *, has_rescue_disk: bool) -> GuestState:
         return "off"
     if text == "paused (user)":
         return "paused"
-    return "rescued" if has_rescue_disk else "active"
+    return "rescued" if is_rescued else "active"
 
 
 def _parse_flavor(nova: ET.Element) -> Flavor:

@@ -15,7 +15,10 @@ for vm in $vms; do
     state=$(ask_libvirt domstate --reason "$vm") || exit
     case $saved in *"$vm"*) state=saved ;; esac
     echo "<vm state='$state'>"
-    ask_libvirt dumpxml "$vm" || exit
+    definition=$(ask_libvirt dumpxml "$vm") || exit
+    printf '%s\n' "$definition"
+    # A rescued guest is defined without its volumes. Nova keeps the definition to which it returns.
+    case $definition in *"${vm}_disk.rescue"*) cat "/var/lib/nova/instances/$vm/unrescue.xml" || exit ;; esac
     echo "</vm>"
 done
 echo "</node>"

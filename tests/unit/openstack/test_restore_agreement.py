@@ -1,6 +1,7 @@
 """How restored databases come to agree with the guests and the disks that have survived."""
 
 import json
+import re
 from dataclasses import replace
 
 import pytest
@@ -15,6 +16,7 @@ from tests.unit.openstack.survivors import TINY, guest, instance
 from tests.unit.script_shell import Shell
 
 GIB = 1 << 30
+DEFINITION = (ROOT / "tests/cases/openstack/guest.xml").read_text()
 DATA, YOUNG, SNAPSHOT = (f"{digit * 8}-0000-4000-8000-000000000000" for digit in "abc")
 DATA_DISK = f"volumes/volume-{DATA}"
 HAS_DATA = (GuestVolume(id=DATA, device="/dev/vdb"),)
@@ -48,10 +50,11 @@ def holders(changes):
     return [(attachment.instance, attachment.volume.id) for attachment in changes.attachments]
 
 
-def read_guest(folder, state, *, is_saved=False):
+def read_guest(folder, state, *, is_saved=False, definition=DEFINITION):
     """Run the script on a node that has a guest of Nova and another VM."""
     shell = Shell(folder)
-    shell.write({"ours": (ROOT / "tests/cases/openstack/guest.xml").read_text(), "other": "<domain><name>db1</name></domain>"})
+    shell.write({"ours": definition, "other": "<domain><name>db1</name></domain>"})
+    shell.write({"var/lib/nova/instances/ours/unrescue.xml": DEFINITION})
     answers = {
         "hostname": "echo node1.example.net",
         "with-managed-save": "echo ours" if is_saved else ":",
@@ -60,7 +63,7 @@ def read_guest(folder, state, *, is_saved=False):
         "dumpxml": 'cat "$5"',
     }
     shell.replace("virsh", 'case "$*" in ' + " ".join(f"*{word}*) {answer} ;;" for word, answer in answers.items()) + " esac")
-    (found,) = parse_guests(shell.run(_READ).stdout, "host1")
+    (found,) = parse_guests(shell.run(shell.move(_READ, "/var/lib/nova")).stdout, "host1")
     return found
 
 
@@ -92,6 +95,14 @@ def test_the_definition_of_a_guest_tells_what_nova_knew(tmp_path):
 )
 def test_a_shutdown_differs_from_a_power_cut(tmp_path, text, state):
     assert read_guest(tmp_path, text, is_saved=state == "suspended").state == state
+
+
+@pytest.mark.parametrize(("text", "state"), [("running (booted)", "rescued"), ("shut off (shutdown)", "stopped")])
+def test_a_rescued_guest_has_the_disks_that_it_gets_back(tmp_path, text, state):
+    rescue_disk = "<disk><source name='vms/ours_disk.rescue'/><target dev='vda'/></disk>"
+    found = read_guest(tmp_path, text, definition=re.sub(r"(?s)<disk .*</disk>", rescue_disk, DEFINITION))
+    assert (found.state, [volume.id for volume in found.volumes]) == (state, [DATA])
+    assert found.disks == {"disk": "/dev/vda", "disk.config": "/dev/hdb"}
 
 
 def test_only_a_host_without_libvirt_has_no_guests(tmp_path):
