@@ -43,7 +43,7 @@ class GuestVolume:
 
 @dataclass(frozen=True, kw_only=True)
 class GuestPort:
-    """A NIC of a guest."""
+    """A NIC of a guest, with the port that Nova's metadata give for it."""
 
     id: str
     mac: str
@@ -62,6 +62,8 @@ class Guest:
         image: Its ID. A guest that boots from a volume has none.
         disks: The devices of the disks in Nova's pool, by the ends of their names: `disk`, `disk.config`, `disk.eph0`.
         hardware: The properties of an image that give a guest this hardware.
+        nics: The MAC of each NIC, by its `tap_name`.
+        ports: They may lack a NIC that was attached while the guest ran, because Nova notes that only until the guest stops.
     """
 
     id: str
@@ -79,12 +81,18 @@ class Guest:
     disks: dict[str, str] = field(default_factory=dict)
     hardware: dict[str, str] = field(default_factory=dict)
     volumes: tuple[GuestVolume, ...] = ()
+    nics: dict[str, str] = field(default_factory=dict)
     ports: tuple[GuestPort, ...] = ()
 
     @property
     def is_live(self) -> bool:
         """Whether it has its disks mounted. A suspended guest continues with the devices that it had."""
         return self.state not in {"stopped", "off"}
+
+
+def tap_name(port: str) -> str:
+    """Return the name that the NIC of a port has on the compute node."""
+    return f"tap{port[:_TAP_DIGITS]}"
 
 
 def list_guests(task: Task) -> Result[tuple[Guest, ...]]:
@@ -122,6 +130,9 @@ def _parse_guest(vm: ET.Element, nova: ET.Element, host: str, node: str) -> Gues
             volume = disk.findtext("serial") or source.removeprefix(VOLUME_PREFIX)
             volumes.append(GuestVolume(id=volume, device=device, bus=buses[device], connection=_parse_connection(disk, volume)))
     root_device = disks.get("disk") or (volumes[0].device if volumes else "/dev/vda")
+    nics = {
+        _attribute(nic, "target", "dev"): _attribute(nic, "mac", "address") for nic in vm.iterfind("domain/devices/interface")
+    }
     digits = vm.findtext("domain/name", "").removeprefix("instance-")
     return Guest(
         id=uuid,
@@ -139,7 +150,8 @@ def _parse_guest(vm: ET.Element, nova: ET.Element, host: str, node: str) -> Gues
         disks=disks,
         hardware=_parse_hardware(vm, buses.get(root_device, "virtio")),
         volumes=tuple(volumes),
-        ports=_parse_ports(vm, nova),
+        nics=nics,
+        ports=_parse_ports(nova, nics),
     )
 
 
@@ -203,14 +215,11 @@ def _parse_connection(disk: ET.Element, volume: str) -> dict[str, Any]:
     }
 
 
-def _parse_ports(vm: ET.Element, nova: ET.Element) -> tuple[GuestPort, ...]:
-    macs = {
-        _attribute(nic, "target", "dev"): _attribute(nic, "mac", "address") for nic in vm.iterfind("domain/devices/interface")
-    }
+def _parse_ports(nova: ET.Element, nics: dict[str, str]) -> tuple[GuestPort, ...]:
     ports = []
     for port in nova.iterfind("{*}ports/{*}port"):
         uuid = port.attrib["uuid"]
         addresses = tuple(str(ip_address(ip.attrib["address"])) for ip in port.iterfind("{*}ip[@type='fixed']"))
-        if mac := macs.get(f"tap{uuid[:_TAP_DIGITS]}"):
+        if mac := nics.get(tap_name(uuid)):
             ports.append(GuestPort(id=uuid, mac=mac, addresses=addresses))
     return tuple(ports)

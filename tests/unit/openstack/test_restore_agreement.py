@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from nornir_stack.tasks.openstack.backups.ceph_disks import Disk, parse_disks, unknown_disk_advice
-from nornir_stack.tasks.openstack.backups.guests import _READ, GuestPort, GuestVolume, parse_guests
+from nornir_stack.tasks.openstack.backups.guests import _READ, GuestPort, GuestVolume, parse_guests, tap_name
 from nornir_stack.tasks.openstack.backups.plan.agreement import plan_agreement, twin_blockers
 from nornir_stack.tasks.openstack.backups.plan.changes import Changes, NewPort, NewSnapshot, NewVolume
 from nornir_stack.tasks.openstack.backups.records import Attachment, BlockDevice, Network, Records, Snapshot, Volume
@@ -43,6 +43,8 @@ DISKS = {"vms/web_disk": Disk(size=GIB), "vms/db_disk": Disk(size=GIB), DATA_DIS
 
 
 def plan(*guests, disks=DISKS, survivors=("host1", "host2"), **records):
+    """Each port in the metadata of a guest has a NIC."""
+    guests = [replace(each, nics={tap_name(port.id): port.mac for port in each.ports} | each.nics) for each in guests]
     return plan_agreement(replace(RECORDS, **records), guests, disks, survivors)
 
 
@@ -319,6 +321,16 @@ def test_a_network_is_never_guessed(networks):
 @pytest.mark.parametrize("addresses", [(), ("10.1.0.12", "fd00::1")])
 def test_a_network_must_have_all_addresses_of_a_port(addresses):
     assert plan(WEB, replace(DB, ports=(replace(NEW_NIC, addresses=addresses),))).ports == []
+
+
+def test_a_stopped_guest_keeps_a_port_that_its_metadata_lack(tmp_path):
+    """Nova's attach_interface writes the NIC to both definitions, but the metadata only to the live one."""
+    found = read_guest(tmp_path, "shut off (shutdown)", definition=re.sub(r"(?s)<nova:port .*</nova:port>", "", DEFINITION))
+    stopped = replace(DB, state=found.state, nics=found.nics, ports=found.ports)
+    changes = plan(WEB, stopped, ports={NIC.id: "web", "72919959-8f07-47f9-bd41-e7c8b1b82681": "db"})
+    assert (changes.port_owners, changes.warnings) == ({}, [])
+    (warning,) = plan(WEB, stopped).warnings
+    assert ("has lost its port fa:16:3e:e8:ee:0e" in warning, "reboot" in warning) == (True, False)
 
 
 def test_a_port_in_two_definitions_belongs_to_the_live_guest():

@@ -1,10 +1,10 @@
 """Ports that were created, attached or detached after the backup. OVN is built from Neutron's database afterwards."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from ipaddress import ip_address, ip_network
 
 from nornir_stack import join_words
-from nornir_stack.tasks.openstack.backups.guests import Guest, GuestPort
+from nornir_stack.tasks.openstack.backups.guests import Guest, GuestPort, tap_name
 from nornir_stack.tasks.openstack.backups.plan.changes import Changes, NewPort
 from nornir_stack.tasks.openstack.backups.records import Network, Records
 
@@ -12,16 +12,20 @@ from nornir_stack.tasks.openstack.backups.records import Network, Records
 def plan_ports(changes: Changes, records: Records, guests: Mapping[str, Guest]) -> None:
     """Give each NIC its port. A new port gets the old ID, by which OVN finds the NIC, so the guest needs no reboot."""
     owners = {port: "" for port, instance in records.ports.items() if instance in guests}
+    recorded = {tap_name(port): port for port in records.ports}
     seen = set()
     for guest in guests.values():
-        for port in guest.ports:
-            if port.id in seen:  # the live guests come first
+        described = {tap_name(port.id): port for port in guest.ports}
+        for tap, mac in guest.nics.items():
+            if tap in seen:  # the live guests come first
                 continue
-            seen.add(port.id)
-            if port.id in records.ports:
-                owners[port.id] = guest.id
+            seen.add(tap)
+            if tap in recorded:
+                owners[recorded[tap]] = guest.id
+            elif tap in described:
+                _adopt(changes, records, guest, described[tap])
             else:
-                _adopt(changes, records, guest, port)
+                changes.warnings.append(_lost_port_warning(guest, mac, (), "its network is unknown"))
     for uuid, instance in owners.items():
         if instance != records.ports[uuid]:
             changes.port_owners[uuid] = instance
@@ -37,10 +41,7 @@ def _adopt(changes: Changes, records: Records, guest: Guest, port: GuestPort) ->
     # libvirt does not know the network. A guess between two could put the guest into the wrong one.
     networks = [uuid for uuid, network in records.networks.items() if _fits(network, project, port)]
     if len(networks) != 1:
-        changes.warnings.append(
-            f"{title} has lost its port {' '.join([port.mac, *port.addresses])}, because the backup does not tell its network."
-            f" Choose one with `openstack server add network {guest.id} NETWORK`, and then run {reboot}."
-        )
+        changes.warnings.append(_lost_port_warning(guest, port.mac, port.addresses, "its network is unknown"))
         return
     addresses = port.addresses
     taken = set(records.networks[networks[0]].taken)
@@ -55,6 +56,16 @@ def _adopt(changes: Changes, records: Records, guest: Guest, port: GuestPort) ->
     new = NewPort(id=port.id, instance=guest.id, project=project, network=networks[0], mac=port.mac, addresses=addresses)
     changes.ports.append(new)
     changes.notes.append(f"The instance {guest.name} now has the port {port.id}, with the default security group.")
+
+
+def _lost_port_warning(guest: Guest, mac: str, addresses: Sequence[str], reason: str) -> str:
+    warning = (
+        f"The instance {guest.name} ({guest.id}) has lost its port {' '.join([mac, *addresses])}, because {reason}."
+        f" Attach a new one with `openstack server add network {guest.id} NETWORK`"
+    )
+    if guest.is_live:  # otherwise its next start removes the old NIC
+        warning += f", and then run `openstack server reboot --hard {guest.id}`"
+    return f"{warning}."
 
 
 def _fits(network: Network, project: str, port: GuestPort) -> bool:
