@@ -307,6 +307,14 @@ def test_a_younger_port_keeps_its_id_and_its_address(projects):
     assert (changes.ports, changes.warnings) == ([expected], [])
 
 
+@pytest.mark.parametrize(("projects", "owners"), [({"p0"}, []), ({"p0", "*"}, ["p0"])])
+def test_a_guest_of_a_younger_project_gets_no_port_in_a_private_network_of_admin(projects, owners):
+    changes = plan(
+        WEB, DB, guest("new", project="younger", ports=(NEW_NIC,)), networks={"n1": replace(NETWORK, projects=projects)}
+    )
+    assert [port.project for port in changes.ports] == owners
+
+
 def test_no_address_is_given_twice():
     changes = plan(replace(DB, ports=(replace(NEW_NIC, addresses=NIC.addresses),)), survivors=())
     assert (changes.ports[0].addresses, "`openstack server reboot --hard db`" in changes.warnings[0]) == ((), True)

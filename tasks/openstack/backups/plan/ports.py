@@ -39,7 +39,7 @@ def _adopt(changes: Changes, records: Records, guest: Guest, port: GuestPort) ->
     title = f"The instance {guest.name} ({guest.id})"
     reboot = f"`openstack server reboot --hard {guest.id}`"
     # libvirt does not know the network. A guess between two could put the guest into the wrong one.
-    networks = [uuid for uuid, network in records.networks.items() if _fits(network, project, port)]
+    networks = [uuid for uuid, network in records.networks.items() if _fits(network, guest.project, port)]
     if len(networks) != 1:
         changes.warnings.append(_lost_port_warning(guest, port.mac, port.addresses, "its network is unknown"))
         return
