@@ -22,7 +22,8 @@ _IMAGES = "SELECT id, disk_format, container_format FROM glance.images WHERE del
 _PROPERTIES = "SELECT image_id, name, value FROM glance.image_properties WHERE deleted = 0"
 _PORTS = "SELECT id, device_id, device_owner FROM neutron.ports"
 _ADDRESSES = "SELECT network_id, ip_address FROM neutron.ipallocations"
-_SUBNETS = "SELECT network_id, cidr FROM neutron.subnets"
+_SUBNETS = "SELECT network_id, cidr, ipv6_address_mode, ipv6_ra_mode FROM neutron.subnets"
+_AUTOMATIC_MODES = {"slaac", "dhcpv6-stateless"}  # neutron/common/ipv6_utils.py
 _NETWORK_USERS = """SELECT id, project_id FROM neutron.networks
 UNION SELECT object_id, target_project FROM neutron.networkrbacs WHERE action = 'access_as_shared'"""
 
@@ -84,10 +85,14 @@ class Snapshot:
 
 @dataclass(frozen=True, kw_only=True)
 class Network:
-    """A network in Neutron, with the projects that may use it (`*`: all), and the addresses that its ports have."""
+    """A network in Neutron, with the projects that may use it (`*`: all), and the addresses that its ports have.
+
+    In the `automatic` ones of its `cidrs`, Neutron gives each port the address that follows from its MAC.
+    """
 
     projects: set[str] = field(default_factory=set)
     cidrs: list[str] = field(default_factory=list)
+    automatic: list[str] = field(default_factory=list)
     taken: set[str] = field(default_factory=set)
 
 
@@ -217,6 +222,8 @@ def _read_networks(sql: MySqlClient) -> dict[str, Network]:
         networks[row["id"]].projects.add(row["project_id"])
     for row in sql.read(_SUBNETS):
         networks[row["network_id"]].cidrs.append(row["cidr"])
+        if _AUTOMATIC_MODES & {row["ipv6_address_mode"], row["ipv6_ra_mode"]}:
+            networks[row["network_id"]].automatic.append(row["cidr"])
     for row in sql.read(_ADDRESSES):
         networks[row["network_id"]].taken.add(row["ip_address"])
     return dict(networks)

@@ -315,6 +315,13 @@ def test_a_guest_of_a_younger_project_gets_no_port_in_a_private_network_of_admin
     assert [port.project for port in changes.ports] == owners
 
 
+@pytest.mark.parametrize(("automatic", "expected"), [(["fd00::/64"], ("10.1.0.12",)), ([], ("10.1.0.12", "fd00::1"))])
+def test_an_address_from_slaac_is_left_to_neutron(automatic, expected):
+    network = replace(NETWORK, cidrs=["10.1.0.0/24", "fd00::/64"], automatic=automatic)
+    changes = plan(WEB, replace(DB, ports=(replace(NEW_NIC, addresses=("10.1.0.12", "fd00::1")),)), networks={"n1": network})
+    assert ([port.addresses for port in changes.ports], changes.warnings) == ([expected], [])
+
+
 def test_no_address_is_given_twice():
     changes = plan(replace(DB, ports=(replace(NEW_NIC, addresses=NIC.addresses),)), survivors=())
     assert (changes.ports[0].addresses, "`openstack server reboot --hard db`" in changes.warnings[0]) == ((), True)

@@ -43,8 +43,10 @@ def _adopt(changes: Changes, records: Records, guest: Guest, port: GuestPort) ->
     if len(networks) != 1:
         changes.warnings.append(_lost_port_warning(guest, port.mac, port.addresses, "its network is unknown"))
         return
-    addresses = port.addresses
-    taken = set(records.networks[networks[0]].taken)
+    network = records.networks[networks[0]]
+    # Neutron adds the automatic addresses, and would refuse them as duplicates.
+    addresses = tuple(address for address in port.addresses if not _is_within(address, network.automatic))
+    taken = set(network.taken)
     for other in changes.ports:
         if other.network == networks[0]:
             taken.update(other.addresses)
@@ -71,8 +73,8 @@ def _lost_port_warning(guest: Guest, mac: str, addresses: Sequence[str], reason:
 def _fits(network: Network, project: str, port: GuestPort) -> bool:
     if not port.addresses or not network.projects & {project, "*"}:
         return False
-    return all(_has_address(network, address) for address in port.addresses)
+    return all(_is_within(address, network.cidrs) for address in port.addresses)
 
 
-def _has_address(network: Network, address: str) -> bool:
-    return any(ip_address(address) in ip_network(cidr) for cidr in network.cidrs)
+def _is_within(address: str, cidrs: Sequence[str]) -> bool:
+    return any(ip_address(address) in ip_network(cidr) for cidr in cidrs)
