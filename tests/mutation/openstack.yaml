@@ -86,7 +86,7 @@ dangerous:
   tasks/openstack/backups/plan/agreement.py:
     danger: Chooses the guest that a restored instance follows.
     tests: [tests/unit/openstack/test_restore_agreement.py]
-    rules: [plan_agreement, _current_guests]
+    rules: [plan_agreement, current_guests]
   tasks/openstack/backups/plan/instances.py:
     danger: Decides which instances Nova starts or stops after a restore.
     tests: [tests/unit/openstack/test_restore_agreement.py]

@@ -16,6 +16,7 @@ from nornir_stack import (
     CommandError,
     MySqlClient,
     Node,
+    Output,
     RefusedError,
     Run,
     Secret,
@@ -28,8 +29,9 @@ from nornir_stack import (
 from nornir_stack.secret import reveal
 from nornir_stack.tasks.openstack.backups.ceph_disks import describe_disks
 from nornir_stack.tasks.openstack.backups.guests import Guest, list_guests
-from nornir_stack.tasks.openstack.backups.plan.agreement import plan_agreement, twin_blockers
+from nornir_stack.tasks.openstack.backups.plan.agreement import current_guests, plan_agreement, twin_blockers
 from nornir_stack.tasks.openstack.backups.plan.changes import Changes
+from nornir_stack.tasks.openstack.backups.plan.ports import report_new_ports
 from nornir_stack.tasks.openstack.backups.records import read_records
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.deploy import databases_in_cluster
@@ -37,6 +39,7 @@ from nornir_stack.tasks.openstack.keystone.register import service_entries
 from nornir_stack.tasks.openstack.services.cinder import CEPH_BACKEND
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, get_topology
+from nornir_stack.text import parse_lists
 
 _RUN = 'cd / && exec runuser -u "$1" -- python3 -c "$2"'
 _PROGRAM_SECONDS = 1800.0
@@ -72,6 +75,9 @@ def reconcile_databases(run: Run, controller: str, guests: Sequence[Guest], surv
     run.stage("reconcile", [bind(write_changes, changes=changes)], hosts(controller))
     if changes.reallocated:
         run.stage("old allocations", [bind(free_allocations, instances=changes.reallocated)], hosts(member))
+    if changes.ports:
+        written = run.read(read_records, hosts(member), name="new ports").require_all()
+        report_new_ports(changes, current_guests(guests), written[member].ports)
     run.explain(changes.notes)
     run.warn(changes.warnings)
 
@@ -102,17 +108,20 @@ def write_changes(task: Task, *, changes: Changes) -> None:
         backend = f"{CEPH_BACKEND}@{CEPH_BACKEND}#{CEPH_BACKEND}"  # host, backend and pool
         _run_program(node, "cinder", "write_cinder.py", {**request, "backend": backend}, "correct the volumes")
     if changes.ports or changes.port_owners:
-        _run_program(node, "neutron", "write_neutron.py", {**request, "files": [NEUTRON_CONF, ML2_CONF]}, "correct the ports")
+        files = [NEUTRON_CONF, ML2_CONF]
+        output = _run_program(node, "neutron", "write_neutron.py", {**request, "files": files}, "correct the ports")
+        if not node.dry_run:
+            node.explain(parse_lists(output.stdout)["refused"])
     if changes.next_number or changes.instances or changes.stopped or changes.old_block_devices:
         api_database = topology.database_url("nova_api").reveal()
         _run_program(node, "nova", "write_nova.py", {**request, "api_database": api_database}, "correct the instances")
 
 
-def _run_program(node: Node, service: str, program: str, request: Mapping[str, Any], description: str) -> None:
+def _run_program(node: Node, service: str, program: str, request: Mapping[str, Any], description: str) -> Output:
     database = get_topology(node.task.nornir.inventory).database_url(service).reveal()
     stdin = Secret(literal=json.dumps({**request, "database": database}))
     script = sh(_RUN, service, read_script(f"programs/{program}"), stdin=stdin, label=program)
-    node.change(script, description=description, timeout=_PROGRAM_SECONDS)
+    return node.change(script, description=description, timeout=_PROGRAM_SECONDS)
 
 
 def free_allocations(task: Task, *, instances: Sequence[str]) -> None:

@@ -10,6 +10,7 @@ from nornir_stack.tasks.openstack.backups.ceph_disks import Disk, parse_disks, u
 from nornir_stack.tasks.openstack.backups.guests import _READ, GuestPort, GuestVolume, parse_guests, tap_name
 from nornir_stack.tasks.openstack.backups.plan.agreement import plan_agreement, twin_blockers
 from nornir_stack.tasks.openstack.backups.plan.changes import Changes, NewPort, NewSnapshot, NewVolume
+from nornir_stack.tasks.openstack.backups.plan.ports import report_new_ports
 from nornir_stack.tasks.openstack.backups.records import Attachment, BlockDevice, Network, Records, Snapshot, Volume
 from tests import ROOT
 from tests.unit.openstack.survivors import TINY, guest, instance
@@ -324,6 +325,7 @@ def test_an_address_from_slaac_is_left_to_neutron(automatic, expected):
 
 def test_no_address_is_given_twice():
     changes = plan(replace(DB, ports=(replace(NEW_NIC, addresses=NIC.addresses),)), survivors=())
+    report_new_ports(changes, {"db": DB}, existing=[NEW_NIC.id])
     assert (changes.ports[0].addresses, "`openstack server reboot --hard db`" in changes.warnings[0]) == ((), True)
 
 

@@ -14,7 +14,8 @@ from nornir_stack import Chain, Node, RefusedError, Secret, Stage, Survey, hosts
 from nornir_stack.secret import reveal
 from nornir_stack.tasks import site, system
 from nornir_stack.tasks.openstack.backups import reconcile, restore
-from nornir_stack.tasks.openstack.backups.records import Records
+from nornir_stack.tasks.openstack.backups.guests import GuestPort
+from nornir_stack.tasks.openstack.backups.records import Network, Records
 from nornir_stack.tasks.openstack.nova.capacity import ComputeService, capacity_problems
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
@@ -272,6 +273,18 @@ def test_the_databases_agree_with_the_guests_before_a_service_starts(cloud: Save
     assert (request["next_number"], [change["is_new"] for change in request["instances"]]) == (9, [False, True])
     assert (report.exit_code, "`openstack server delete young`" in report.to_json()) == (3, True)
     assert request["database"] not in report.to_json()
+
+
+def test_a_port_that_neutron_refuses_is_a_warning(cloud: SavedCloud) -> None:
+    cloud.site["host1"].answer(READ_HOST, "deployed yes\nrunning s1\n")
+    network, port = Network(projects={"p1"}, cidrs=["10.1.0.0/24"]), GuestPort(id="1", mac="m1", addresses=("10.1.0.255",))
+    cloud.records = replace(cloud.records, instances={"s1": instance("s1")}, networks={"n1": network})
+    cloud.guests = (guest("s1", nics={"tap1": "m1"}, ports=(port,)),)
+    cloud.site["control1"].answer("write_neutron.py", "refused 10.1.0.255 is not a valid IP\n")
+    report = cloud.site.run(site.restore())
+    text = report.to_json()
+    assert (report.exit_code, "is not a valid IP" in text, "now has the port" in text) == (3, True, False)
+    assert "has lost its port m1 10.1.0.255, because Neutron refused" in text
 
 
 def test_a_failed_correction_begins_again_with_the_backup(cloud: SavedCloud) -> None:

@@ -22,7 +22,7 @@ def plan_agreement(
     """Return the changes of the databases. `survivors` are the compute nodes that still have their guests."""
     changes = Changes(next_number=max((guest.number + 1 for guest in guests), default=0))
     # Nova removes the guest of an instance that its owner had deleted before the backup.
-    current = _current_guests(guest for guest in guests if guest.id not in records.deleted_instances)
+    current = current_guests(guest for guest in guests if guest.id not in records.deleted_instances)
     plan_instances(changes, records, current)
     plan_volumes(changes, records, current, disks)
     plan_attachments(changes, records, current, disks)
@@ -31,7 +31,7 @@ def plan_agreement(
     return changes
 
 
-def _current_guests(guests: Iterable[Guest]) -> dict[str, Guest]:
+def current_guests(guests: Iterable[Guest]) -> dict[str, Guest]:
     """Return one guest for each instance, the live ones first. A node keeps the old definition until a resize is confirmed."""
     current: dict[str, Guest] = {}
     for guest in sorted(guests, key=lambda guest: (guest.is_live, guest.defined), reverse=True):

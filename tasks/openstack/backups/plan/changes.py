@@ -53,7 +53,10 @@ class NewAttachment:
 
 @dataclass(frozen=True, kw_only=True)
 class NewPort:
-    """A port for a NIC that Neutron does not know. Without `addresses`, Neutron chooses them."""
+    """A port for a NIC that Neutron does not know. Without `addresses`, Neutron chooses them.
+
+    `taken` are those addresses of the NIC that other ports have.
+    """
 
     id: str
     instance: str
@@ -61,6 +64,7 @@ class NewPort:
     network: str
     mac: str
     addresses: tuple[str, ...]
+    taken: tuple[str, ...] = ()
 
 
 @dataclass(kw_only=True)

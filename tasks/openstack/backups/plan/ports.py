@@ -1,6 +1,6 @@
 """Ports that were created, attached or detached after the backup. OVN is built from Neutron's database afterwards."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from ipaddress import ip_address, ip_network
 
 from nornir_stack import join_words
@@ -35,9 +35,6 @@ def plan_ports(changes: Changes, records: Records, guests: Mapping[str, Guest]) 
 
 
 def _adopt(changes: Changes, records: Records, guest: Guest, port: GuestPort) -> None:
-    project = records.owner(guest.project)
-    title = f"The instance {guest.name} ({guest.id})"
-    reboot = f"`openstack server reboot --hard {guest.id}`"
     # libvirt does not know the network. A guess between two could put the guest into the wrong one.
     networks = [uuid for uuid, network in records.networks.items() if _fits(network, guest.project, port)]
     if len(networks) != 1:
@@ -50,14 +47,33 @@ def _adopt(changes: Changes, records: Records, guest: Guest, port: GuestPort) ->
     for other in changes.ports:
         if other.network == networks[0]:
             taken.update(other.addresses)
-    if taken.intersection(addresses):
-        changes.warnings.append(
-            f"{title} gets another address, because an older port has {join_words(addresses)}. To let it use that, run {reboot}."
+    conflicts = tuple(address for address in addresses if address in taken)
+    changes.ports.append(
+        NewPort(
+            id=port.id,
+            instance=guest.id,
+            project=records.owner(guest.project),
+            network=networks[0],
+            mac=port.mac,
+            addresses=() if conflicts else addresses,
+            taken=conflicts,
         )
-        addresses = ()
-    new = NewPort(id=port.id, instance=guest.id, project=project, network=networks[0], mac=port.mac, addresses=addresses)
-    changes.ports.append(new)
-    changes.notes.append(f"The instance {guest.name} now has the port {port.id}, with the default security group.")
+    )
+
+
+def report_new_ports(changes: Changes, guests: Mapping[str, Guest], existing: Collection[str]) -> None:
+    """Say what has become of the new ports. `existing` are the ports that Neutron has after the changes."""
+    for port in changes.ports:
+        guest = guests[port.instance]
+        if port.id not in existing:
+            changes.warnings.append(_lost_port_warning(guest, port.mac, port.addresses, "Neutron refused to create it"))
+            continue
+        changes.notes.append(f"The instance {guest.name} now has the port {port.id}, with the default security group.")
+        if port.taken:
+            changes.warnings.append(
+                f"The instance {guest.name} ({guest.id}) has a new address, because another port has {join_words(port.taken)}."
+                f" Run `openstack server reboot --hard {guest.id}`, so that the guest uses the new address."
+            )
 
 
 def _lost_port_warning(guest: Guest, mac: str, addresses: Sequence[str], reason: str) -> str:

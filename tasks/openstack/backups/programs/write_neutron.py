@@ -12,7 +12,7 @@ from neutron import manager
 from neutron.common import config
 from neutron.conf.plugins.ml2 import config as ml2_config
 from neutron.objects import register_objects
-from neutron_lib import constants, context
+from neutron_lib import constants, context, exceptions
 from neutron_lib.plugins import directory
 from oslo_config import cfg
 
@@ -59,4 +59,7 @@ for uuid, instance in request["port_owners"].items():
 
 # Those with addresses come first. Otherwise another port could get one of these.
 for port in sorted(request["ports"], key=lambda port: not port["addresses"]):
-    plugin.create_port(context.get_admin_context(), {"port": describe_port(port)})
+    try:
+        plugin.create_port(context.get_admin_context(), {"port": describe_port(port)})
+    except exceptions.NeutronException as error:  # such as a full subnet, which each later run would meet again
+        sys.stdout.write(f"refused Neutron refused the port {port['mac']}: {error}\n")
