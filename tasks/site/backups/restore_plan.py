@@ -73,7 +73,10 @@ def loss_warnings(resources: Sequence[CloudResource], disks: Mapping[str, CephDi
         for resource in lost_resources(resources, disks)
     ]
     for disk in unknown_disks(resources, disks):
-        warnings.append(f"The restored cloud does not know the disk {disk}. {unknown_disk_advice(disk, disks)}")
+        warning = f"The restored cloud does not know the disk {disk}."
+        if disk.startswith("images/"):
+            warning += " If an instance was shelved after the backup, this image may be the only copy of its newer data."
+        warnings.append(f"{warning} {unknown_disk_advice(disk, disks)}")
     return warnings
 
 

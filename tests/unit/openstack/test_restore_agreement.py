@@ -12,6 +12,7 @@ from nornir_stack.tasks.openstack.backups.plan.agreement import plan_agreement, 
 from nornir_stack.tasks.openstack.backups.plan.changes import Changes, NewPort, NewSnapshot, NewVolume
 from nornir_stack.tasks.openstack.backups.plan.ports import report_new_ports
 from nornir_stack.tasks.openstack.backups.records import Attachment, BlockDevice, Network, Records, Snapshot, Volume
+from nornir_stack.tasks.site.backups.restore_plan import loss_warnings
 from tests import ROOT
 from tests.unit.openstack.survivors import TINY, guest, instance
 from tests.unit.script_shell import Shell
@@ -180,6 +181,25 @@ def test_a_deleted_instance_comes_back_stopped_with_its_free_volume():
     changes = plan(DB)
     assert (changes.stopped, changes.old_block_devices, changes.port_owners) == (["web"], [], {})
     assert "`openstack server start web`" in changes.warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("survivors", "disks", "kept"),
+    [
+        (["host1"], DISKS, [("web", DATA)]),
+        ([], {DATA_DISK: Disk(size=GIB)}, [("web", DATA)]),  # it has lost its own disk
+        ([], DISKS, []),  # it starts as it was
+        (["host1"], {"vms/web_disk": Disk(size=GIB)}, []),  # the record of the lost volume is deleted
+    ],
+)
+def test_the_advised_deletion_of_an_instance_takes_no_volume_along(survivors, disks, kept):
+    assert plan(DB, survivors=survivors, disks=disks).kept_volumes == kept
+
+
+def test_the_warnings_say_where_the_data_of_a_shelved_instance_are():
+    assert "If it was shelved, its newer data are in an image" in plan(DB).warnings[0]
+    warnings = loss_warnings([], {"images/i9": Disk(size=GIB), "vms/old_disk": Disk(size=GIB)})
+    assert ["the only copy" in warning for warning in warnings] == [True, False]
 
 
 def test_a_deleted_instance_comes_back_with_its_root_volume():

@@ -79,6 +79,7 @@ class Changes:
         lost_snapshots: Those that Ceph does not have.
         old_attachments: The records to delete in Cinder, each with its volume.
         old_block_devices: The records to delete in Nova, each as an instance and a volume.
+        kept_volumes: The records in Nova, in the same form, whose volume must outlast the deletion of the instance.
         port_owners: The new instance of each port, or '' for none.
         notes: What now agrees again.
         warnings: What needs the operator.
@@ -94,6 +95,7 @@ class Changes:
     lost_snapshots: list[str] = field(default_factory=list)
     old_attachments: dict[str, str] = field(default_factory=dict)
     old_block_devices: list[tuple[str, str]] = field(default_factory=list)
+    kept_volumes: list[tuple[str, str]] = field(default_factory=list)
     attachments: list[NewAttachment] = field(default_factory=list)
     port_owners: dict[str, str] = field(default_factory=dict)
     ports: list[NewPort] = field(default_factory=list)

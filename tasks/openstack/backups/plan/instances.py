@@ -75,13 +75,28 @@ def plan_missing_guests(
             continue
         title, delete = f"The instance {instance.name} ({instance.id})", f"`openstack server delete {instance.id}`"
         has_disk = not instance.image or f"{pools.INSTANCES}/{instance.id}_disk" in disks
+        is_gone = instance.host in survivors and instance.state in _WITH_GUEST
+        if instance.id in rootless or is_gone or (instance.host and not has_disk):
+            _keep_volumes(changes, records, instance)
         if instance.id in rootless:
             if instance.state in _WITH_GUEST:
                 changes.stopped.append(instance.id)
             changes.warnings.append(f"{title} cannot start, because its root volume is lost or in other use. Run {delete}.")
-        elif instance.host in survivors and instance.state in _WITH_GUEST and has_disk:
+        elif is_gone and has_disk:
             changes.stopped.append(instance.id)
+            warning = f"{title} was deleted or shelved after the backup. It has been restored, and is stopped."
+            if instance.image:
+                warning += (
+                    " Its root disk is from the backup. If it was shelved, its newer data are in an image that only Ceph has."
+                )
             changes.warnings.append(
-                f"{title} is no longer on {instance.host}, so its owner has probably deleted it. It is back, but stays off."
-                f" Run `openstack server start {instance.id}` or {delete}."
+                f"{warning} Start it with `openstack server start {instance.id}`, or run {delete}, which keeps its volumes."
             )
+
+
+def _keep_volumes(changes: Changes, records: Records, instance: Instance) -> None:
+    """Make it safe to delete an instance. Its volumes may have current data, because it was shelved or its owner has kept them."""
+    for device in records.block_devices:
+        pair = (device.instance, device.volume)
+        if device.instance == instance.id and pair not in changes.old_block_devices:
+            changes.kept_volumes.append(pair)

@@ -165,6 +165,10 @@ def main() -> None:
         instance.save()
     for uuid, volume in request["old_block_devices"]:
         objects.BlockDeviceMapping.get_by_volume_and_instance(admin, volume, uuid).destroy()
+    for uuid, volume in request["kept_volumes"]:
+        device = objects.BlockDeviceMapping.get_by_volume_and_instance(admin, volume, uuid)
+        device.delete_on_termination = False
+        device.save()
     for attachment in request["attachments"]:
         attach_volume(admin, attachment)
 
