@@ -13,6 +13,7 @@ _PROJECTS = "SELECT id, name, domain_id FROM keystone.project WHERE is_domain = 
 _INSTANCES = """SELECT uuid, display_name, project_id, host, vm_state, task_state, image_ref, flavor
 FROM nova.instances JOIN nova.instance_extra ON instance_uuid = uuid WHERE instances.deleted = 0"""
 _DELETED_INSTANCES = "SELECT uuid FROM nova.instances WHERE deleted <> 0"
+_NUMBERS = "SELECT id FROM nova.instances UNION SELECT id FROM nova.shadow_instances"
 _MAPPINGS = """SELECT instance_uuid, volume_id, device_name, boot_index, attachment_id FROM nova.block_device_mapping
 WHERE deleted = 0 AND volume_id IS NOT NULL"""
 _VOLUMES = "SELECT id, COALESCE(_name_id, id) AS disk_id, project_id, size, multiattach, deleted FROM cinder.volumes"
@@ -103,6 +104,7 @@ class Records:
     Attributes:
         projects: Their names.
         admin_project: It gets what has no known owner.
+        numbers: The IDs of the rows of all instances, even deleted and archived ones.
         images: Their properties.
         ports: The instance of each port, or ''.
     """
@@ -111,6 +113,7 @@ class Records:
     admin_project: str = ""
     instances: dict[str, Instance] = field(default_factory=dict)
     deleted_instances: frozenset[str] = frozenset()
+    numbers: frozenset[int] = frozenset()
     block_devices: tuple[BlockDevice, ...] = ()
     volumes: dict[str, Volume] = field(default_factory=dict)
     attachments: tuple[Attachment, ...] = ()
@@ -138,6 +141,7 @@ def read_records(task: Task) -> Result[Records]:
         admin_project="".join(admin),
         instances=_read_instances(sql),
         deleted_instances=frozenset(row["uuid"] for row in sql.read(_DELETED_INSTANCES)),
+        numbers=frozenset(row["id"] for row in sql.read(_NUMBERS)),
         block_devices=_read_block_devices(sql),
         volumes=_read_volumes(sql),
         attachments=_read_attachments(sql),

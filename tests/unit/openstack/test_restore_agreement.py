@@ -133,6 +133,14 @@ def test_a_younger_guest_becomes_an_instance(project, owner):
     assert changes.next_number == 18
 
 
+@pytest.mark.parametrize(("numbers", "expected"), [([17], [17]), ([2], [0]), ([0], [0]), ([17, 17], [17, 0])])
+def test_a_younger_instance_keeps_the_name_of_its_guest_or_needs_a_reboot(numbers, expected):
+    guests = [guest(f"new{index}", number=number) for index, number in enumerate(numbers)]
+    changes = plan(WEB, DB, *guests, numbers=frozenset({1, 2}))
+    assert [change.number for change in changes.instances] == expected
+    assert str(changes.warnings).count("server reboot --hard") == expected.count(0)
+
+
 def test_the_guest_of_a_deleted_instance_is_left_to_nova():
     assert plan(WEB, DB, guest("old", number=5), deleted_instances=frozenset({"old"})) == Changes(next_number=6)
 

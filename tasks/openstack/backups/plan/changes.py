@@ -12,6 +12,7 @@ class InstanceChange:
     Attributes:
         state: Its `vm_state` afterwards.
         image: The properties of the guest's image. None: the instance keeps its image.
+        number: The ID for the row of a new instance. 0: the database chooses it.
     """
 
     guest: Guest
@@ -19,6 +20,7 @@ class InstanceChange:
     state: str
     image: dict[str, str] | None = None
     is_new: bool = False
+    number: int = 0
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -25,7 +25,9 @@ def _adopt(changes: Changes, records: Records, guest: Guest) -> None:
     project = records.owner(guest.project)
     state = "stopped" if guest.state == "off" else guest.state
     image = {**records.images.get(guest.image, {}), **guest.hardware}
-    changes.instances.append(InstanceChange(guest=guest, project=project, state=state, image=image, is_new=True))
+    is_taken = guest.number in records.numbers or any(change.number == guest.number for change in changes.instances)
+    number = 0 if is_taken else guest.number
+    changes.instances.append(InstanceChange(guest=guest, project=project, state=state, image=image, is_new=True, number=number))
     where = f"in the project {records.projects[project]}"
     if project != guest.project:
         where += ", because its own project is younger too"
@@ -33,6 +35,11 @@ def _adopt(changes: Changes, records: Records, guest: Guest) -> None:
         f"The instance {guest.name} ({guest.id}) is younger than the backup. It is now {where}. It has lost its floating IP and"
         f" its metadata, and has the default security group. If it is not needed, run `openstack server delete {guest.id}`."
     )
+    if not number:
+        changes.warnings.append(
+            f"The instance {guest.name} ({guest.id}) has different names in Nova and libvirt, so a rescue or a resize can fail."
+            f" Run `openstack server reboot --hard {guest.id}`, which renames the guest."
+        )
 
 
 def _follow(changes: Changes, records: Records, instance: Instance, guest: Guest) -> None:

@@ -16,6 +16,7 @@ from oslo_utils import timeutils
 # At its start, nova-compute starts an instance with RUNNING whose guest is off.
 POWER = {"stopped": power_state.SHUTDOWN, "suspended": power_state.SHUTDOWN, "paused": power_state.PAUSED}
 SIZES = ("vcpus", "memory_mb", "root_gb", "ephemeral_gb")
+RENUMBER = "UPDATE instances SET id = :id WHERE uuid = :uuid"
 
 
 def find_flavor(admin: Any, wanted: dict[str, Any]) -> Any:
@@ -90,6 +91,9 @@ def create_instance(admin: Any, change: dict[str, Any]) -> None:
     )
     follow_guest(admin, instance, change)
     instance.create()
+    if change["number"]:  # Nova makes the name of the guest from it, and `create` refuses an ID. Other tables refer to the UUID
+        with database.get_engine().begin() as connection:
+            connection.execute(sqlalchemy.text(RENUMBER), {"id": change["number"], "uuid": guest["id"]})
     create_own_disks(admin, guest)
 
     # The API may have accepted the instance just before the backup.
