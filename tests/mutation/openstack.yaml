@@ -94,7 +94,7 @@ dangerous:
   tasks/openstack/backups/plan/volumes.py:
     danger: Keeps an extension from shrinking a volume.
     tests: [tests/unit/openstack/test_restore_agreement.py]
-    rules: [plan_volumes, _plan_snapshots]
+    rules: [plan_volumes, _follow_transfer, _plan_snapshots]
   tasks/openstack/backups/plan/attachments.py:
     danger: Keeps a second writer off a volume.
     tests: [tests/unit/openstack/test_restore_agreement.py]

@@ -104,7 +104,8 @@ def write_changes(task: Task, *, changes: Changes) -> None:
     node, topology = Node(task), get_topology(task.nornir.inventory)
     request = asdict(changes)
     has_attachments = changes.attachments or changes.old_attachments
-    if has_attachments or changes.volumes or changes.sizes or changes.snapshots or changes.lost_snapshots:
+    has_volumes = changes.volumes or changes.sizes or changes.volume_owners
+    if has_attachments or has_volumes or changes.snapshots or changes.lost_snapshots:
         backend = f"{CEPH_BACKEND}@{CEPH_BACKEND}#{CEPH_BACKEND}"  # host, backend and pool
         _run_program(node, "cinder", "write_cinder.py", {**request, "backend": backend}, "correct the volumes")
     if changes.ports or changes.port_owners:

@@ -309,6 +309,16 @@ def test_an_unused_younger_volume_goes_to_the_administrator_with_its_snapshots()
     assert changes.snapshots == [NewSnapshot(id=SNAPSHOT, volume=YOUNG, size=1)]
 
 
+@pytest.mark.parametrize(("project", "owners"), [("p2", {DATA: "p2"}), ("younger", {DATA: "p0"}), ("p1", {})])
+def test_a_transferred_volume_stays_with_the_project_that_uses_it(project, owners):
+    holder = replace(DB, project=project, volumes=HAS_DATA)
+    assert plan(replace(WEB, state="stopped"), holder, projects={**RECORDS.projects, "p2": "other"}).volume_owners == owners
+
+
+def test_a_recorded_attachment_to_another_project_is_no_transfer():
+    assert plan(WEB, DB, volumes={DATA: replace(VOLUME, project="p0")}).volume_owners == {}
+
+
 def test_a_deleted_volume_is_not_revived_by_its_disk():
     volumes = {**RECORDS.volumes, YOUNG: Volume(id=YOUNG, disk_id=YOUNG, project="p1", size=1, is_deleted=True)}
     disks = {**DISKS, f"volumes/volume-{YOUNG}": Disk(size=2 * GIB)}

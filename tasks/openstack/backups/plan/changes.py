@@ -78,6 +78,7 @@ class Changes:
         stopped: The instances without a guest that Nova must not start.
         reallocated: The instances for which Placement must count other resources.
         sizes: The new size of each extended volume, in GiB.
+        volume_owners: The new project of each transferred volume and its snapshots.
         lost_snapshots: Those that Ceph does not have.
         old_attachments: The records to delete in Cinder, each with its volume.
         old_block_devices: The records to delete in Nova, each as an instance and a volume.
@@ -93,6 +94,7 @@ class Changes:
     reallocated: list[str] = field(default_factory=list)
     volumes: list[NewVolume] = field(default_factory=list)
     sizes: dict[str, int] = field(default_factory=dict)
+    volume_owners: dict[str, str] = field(default_factory=dict)
     snapshots: list[NewSnapshot] = field(default_factory=list)
     lost_snapshots: list[str] = field(default_factory=list)
     old_attachments: dict[str, str] = field(default_factory=dict)

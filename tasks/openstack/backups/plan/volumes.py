@@ -1,4 +1,4 @@
-"""Volumes and their snapshots that were created, extended or deleted after the backup."""
+"""Volumes and their snapshots that were created, extended, transferred or deleted after the backup."""
 
 import math
 import re
@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from nornir_stack.tasks.openstack.backups.ceph_disks import Disk
 from nornir_stack.tasks.openstack.backups.guests import VOLUME_PREFIX, Guest
 from nornir_stack.tasks.openstack.backups.plan.changes import Changes, NewSnapshot, NewVolume
-from nornir_stack.tasks.openstack.backups.records import Records
+from nornir_stack.tasks.openstack.backups.records import Records, Volume
 
 _ID = "([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})"
 # Cinder adds `.deleted` to the name of a deleted volume that has clones.
@@ -30,6 +30,7 @@ def plan_volumes(changes: Changes, records: Records, guests: Mapping[str, Guest]
             if size > volume.size:
                 changes.sizes[volume.id] = size
                 changes.notes.append(f"The volume {volume.id} now has {size} GiB.")
+            _follow_transfer(changes, records, guests, volume)
             _plan_snapshots(changes, records, volume.id, disk)
 
 
@@ -37,17 +38,37 @@ def _gibibytes(size: int) -> int:
     return math.ceil(size / (1 << 30))
 
 
+def _find_holder(guests: Mapping[str, Guest], uuid: str) -> Guest | None:
+    """Return the guest that has a volume. The live guests come first."""
+    for guest in guests.values():
+        if any(volume.id == uuid for volume in guest.volumes):
+            return guest
+    return None
+
+
+def _follow_transfer(changes: Changes, records: Records, guests: Mapping[str, Guest], volume: Volume) -> None:
+    """Move a volume to the project of the guest that has it. Otherwise its old owner would get the data of the new one."""
+    guest = _find_holder(guests, volume.id)
+    if guest is None or guest.project == volume.project:
+        return
+    # An administrator can attach a volume to an instance of another project.
+    if any((attachment.instance, attachment.volume) == (guest.id, volume.id) for attachment in records.attachments):
+        return
+    project = records.owner(guest.project)
+    changes.volume_owners[volume.id] = project
+    changes.notes.append(
+        f"The volume {volume.id} is now in the project {records.projects[project]}, because {guest.name} uses it."
+    )
+
+
 def _adopt(changes: Changes, records: Records, guests: Mapping[str, Guest], uuid: str, size: int) -> None:
     """Create the volume in the project of the guest that has it. Ceph does not know an owner."""
-    for guest in guests.values():
-        for volume in guest.volumes:
-            if volume.id == uuid:
-                project, is_root = records.owner(guest.project), volume.device == guest.root_device
-                changes.volumes.append(NewVolume(id=uuid, project=project, size=size, is_bootable=is_root))
-                changes.notes.append(
-                    f"The volume {uuid} is younger than the backup, and is now in {records.projects[project]}."
-                )
-                return
+    if guest := _find_holder(guests, uuid):
+        project = records.owner(guest.project)
+        is_root = any((volume.id, volume.device) == (uuid, guest.root_device) for volume in guest.volumes)
+        changes.volumes.append(NewVolume(id=uuid, project=project, size=size, is_bootable=is_root))
+        changes.notes.append(f"The volume {uuid} is younger than the backup, and is now in {records.projects[project]}.")
+        return
     changes.volumes.append(NewVolume(id=uuid, project=records.admin_project, size=size))
     changes.warnings.append(
         f"The volume {uuid} is younger than the backup. Its owner is unknown, so it is now in the project admin. Offer it to the"

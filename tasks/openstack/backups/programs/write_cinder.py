@@ -37,6 +37,11 @@ for volume in request["volumes"]:
 for uuid, size in request["sizes"].items():
     db.volume_update(admin, uuid, {"size": size})
 
+for uuid, project in request["volume_owners"].items():
+    db.volume_update(admin, uuid, {"project_id": project})
+    for snapshot in db.snapshot_get_all_for_volume(admin, uuid):
+        db.snapshot_update(admin, snapshot["id"], {"project_id": project})
+
 for snapshot in request["snapshots"]:
     volume = db.volume_get(admin, snapshot["volume"])
     values = {name: volume[name] for name in ("project_id", "user_id", "volume_type_id")}
