@@ -109,8 +109,8 @@ def _wants_login(node: Node, arguments: Sequence[str], other_jobs: Sequence[str]
         )
     if arguments and _DEBIAN_START not in observe(node, "systemctl", "show", "-p", "ExecStart", UNIT).text:
         raise RefusedError(
-            f"{node.name}: {UNIT} does not have Debian's command, so it cannot get a login. Move your arguments to"
-            " /etc/default/prometheus. To leave it open, set 'monitoring: {login: false}'."
+            f"{node.name}: cannot enable the login of Prometheus, because {UNIT} has a custom ExecStart. Remove that, and put"
+            " your arguments in /etc/default/prometheus. To run Prometheus without a login, set 'monitoring: {login: false}'."
         )
     return True
 

@@ -156,6 +156,6 @@ def count_resources(task: Task) -> None:
         node.change(*heal, description="count the resources of the instances", exit_codes=_HEALED, timeout=_PROGRAM_SECONDS)
     except CommandError as error:
         raise RefusedError(
-            f"{node.name}: {error}\nInstances that have come back may have filled a node. Delete those that are not needed with"
-            " `openstack server delete ID`, and run site.restore again."
+            f"{node.name}: {error}\nA compute node may be full, because the restore also brings back deleted instances."
+            " Delete those that you do not need with `openstack server delete ID`, and run site.restore again."
         ) from None

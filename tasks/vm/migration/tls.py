@@ -79,8 +79,8 @@ def mixed_blockers(names: Survey[str]) -> list[str]:
     without = [host for host, name in names.items() if not name]
     if len(without) != 1:
         return []
-    problem = f"{without[0]} has no certificates for QEMU in {FOLDER}, but the other hypervisor has."
-    return [f"{problem} Give it some from the same CA, as the role compute does, or migrate without live="]
+    problem = f"{without[0]} has no certificates for QEMU in {FOLDER}, but the other hypervisor does."
+    return [f"{problem} Install certificates from the same CA there, or omit 'live=true' to migrate offline."]
 
 
 def lend_certificate(task: Task, *, certificate: TemporaryCertificate) -> None:

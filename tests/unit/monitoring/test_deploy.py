@@ -113,7 +113,7 @@ def test_a_login_does_not_lock_out_others_by_surprise(site: Site) -> None:
     settings = site.nr.inventory.hosts["mon1"].data
     site["mon1"].answer("read the arguments of Prometheus", "/opt/prometheus\n")
     site["mon1"].answer("systemctl show -p ExecStart", "ExecStart={ path=/opt/prometheus ; argv[]=/opt/prometheus ; }")
-    assert "does not have Debian's command" in reasons(site.run(prometheus, on=MON1))
+    assert "has a custom ExecStart" in reasons(site.run(prometheus, on=MON1))
     settings["monitoring"] = {"email": []}
     assert "also has the job 'shop'" in reasons(site.run(prometheus, on=MON1))
     settings["monitoring"] = {"email": [], "login": False}

@@ -30,9 +30,9 @@ def _adopt(changes: Changes, records: Records, guest: Guest) -> None:
     changes.instances.append(InstanceChange(guest=guest, project=project, state=state, image=image, is_new=True, number=number))
     where = f"in the project {records.projects[project]}"
     if project != guest.project:
-        where += ", because its own project is younger too"
+        where += ", because the backup does not have its own project"
     changes.warnings.append(
-        f"The instance {guest.name} ({guest.id}) is younger than the backup. It is now {where}. It has lost its floating IP and"
+        f"The instance {guest.name} ({guest.id}) was created after the backup. It is now {where}. It has lost its floating IP and"
         f" its metadata, and has the default security group. If it is not needed, run `openstack server delete {guest.id}`."
     )
     if not number:
@@ -45,22 +45,22 @@ def _adopt(changes: Changes, records: Records, guest: Guest) -> None:
 def _follow(changes: Changes, records: Records, instance: Instance, guest: Guest) -> None:
     differences = []
     if guest.host != instance.host:
-        differences.append(f"is on {guest.host}")
+        differences.append(f"the node {guest.host}")
     if guest.flavor != instance.flavor:
-        differences.append(f"has the flavor {guest.flavor.name}")
+        differences.append(f"the flavor {guest.flavor.name}")
     if differences:
         changes.reallocated.append(instance.id)
     state = _choose_state(instance, guest, is_unchanged=not differences)
     if state != instance.state or instance.task:
-        differences.append(f"is {state}")
+        differences.append(f"the state {state}")
     image = None
     # An instance that returns from the shelf has the ID of a deleted snapshot in its definition.
     if guest.image != instance.image and guest.image in records.images:
         image = {**records.images[guest.image], **guest.hardware}
-        differences.append(f"has the image {guest.image}")
+        differences.append(f"the image {guest.image}")
     if differences:
         changes.instances.append(InstanceChange(guest=guest, project=instance.project, state=state, image=image))
-        changes.notes.append(f"The instance {instance.name} ({instance.id}) now {join_words(differences)}.")
+        changes.notes.append(f"The instance {instance.name} ({instance.id}) now has {join_words(differences)}.")
 
 
 def _choose_state(instance: Instance, guest: Guest, *, is_unchanged: bool) -> str:
@@ -88,7 +88,9 @@ def plan_missing_guests(
         if instance.id in rootless:
             if instance.state in _WITH_GUEST:
                 changes.stopped.append(instance.id)
-            changes.warnings.append(f"{title} cannot start, because its root volume is lost or in other use. Run {delete}.")
+            changes.warnings.append(
+                f"{title} cannot start, because its root volume is lost or attached to another instance. Run {delete}."
+            )
         elif is_gone and has_disk:
             changes.stopped.append(instance.id)
             warning = f"{title} was deleted or shelved after the backup. It has been restored, and is stopped."

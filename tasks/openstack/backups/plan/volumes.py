@@ -67,12 +67,14 @@ def _adopt(changes: Changes, records: Records, guests: Mapping[str, Guest], uuid
         project = records.owner(guest.project)
         is_root = any((volume.id, volume.device) == (uuid, guest.root_device) for volume in guest.volumes)
         changes.volumes.append(NewVolume(id=uuid, project=project, size=size, is_bootable=is_root))
-        changes.notes.append(f"The volume {uuid} is younger than the backup, and is now in {records.projects[project]}.")
+        changes.notes.append(
+            f"The volume {uuid} was created after the backup. It is now in the project {records.projects[project]}."
+        )
         return
     changes.volumes.append(NewVolume(id=uuid, project=records.admin_project, size=size))
     changes.warnings.append(
-        f"The volume {uuid} is younger than the backup. Its owner is unknown, so it is now in the project admin. Offer it to the"
-        f" owner with `openstack volume transfer request create {uuid}`, or run `openstack volume delete --purge {uuid}`."
+        f"The volume {uuid} was created after the backup. Its owner is unknown, so it is now in the project admin. Offer it to"
+        f" the owner with `openstack volume transfer request create {uuid}`, or run `openstack volume delete --purge {uuid}`."
     )
 
 
