@@ -361,6 +361,14 @@ def test_an_address_from_slaac_is_left_to_neutron(automatic, expected):
     assert ([port.addresses for port in changes.ports], changes.warnings) == ([expected], [])
 
 
+def test_no_reboot_is_advised_for_a_stopped_guest():
+    """A hard reboot would start it."""
+    stopped = guest("new", number=0, state="stopped", ports=(replace(NEW_NIC, addresses=NIC.addresses),))
+    changes = plan(WEB, DB, stopped)
+    report_new_ports(changes, {"new": stopped}, existing=[NEW_NIC.id])
+    assert ("has a new address" in changes.warnings[-1], "reboot" in str(changes.warnings)) == (True, False)
+
+
 def test_no_address_is_given_twice():
     changes = plan(replace(DB, ports=(replace(NEW_NIC, addresses=NIC.addresses),)), survivors=())
     report_new_ports(changes, {"db": DB}, existing=[NEW_NIC.id])

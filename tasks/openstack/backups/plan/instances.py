@@ -35,7 +35,7 @@ def _adopt(changes: Changes, records: Records, guest: Guest) -> None:
         f"The instance {guest.name} ({guest.id}) was created after the backup. It is now {where}. It has lost its floating IP and"
         f" its metadata, and has the default security group. If it is not needed, run `openstack server delete {guest.id}`."
     )
-    if not number:
+    if guest.is_live and not number:  # a start renames the guest too
         changes.warnings.append(
             f"The instance {guest.name} ({guest.id}) has different names in Nova and libvirt, so a rescue or a resize can fail."
             f" Run `openstack server reboot --hard {guest.id}`, which renames the guest."

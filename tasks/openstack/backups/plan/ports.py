@@ -70,10 +70,12 @@ def report_new_ports(changes: Changes, guests: Mapping[str, Guest], existing: Co
             continue
         changes.notes.append(f"The instance {guest.name} now has the port {port.id}, with the default security group.")
         if port.taken:
-            changes.warnings.append(
+            warning = (
                 f"The instance {guest.name} ({guest.id}) has a new address, because another port has {join_words(port.taken)}."
-                f" Run `openstack server reboot --hard {guest.id}`, so that the guest uses the new address."
             )
+            if guest.is_live:
+                warning += f" Run `openstack server reboot --hard {guest.id}`, so that the guest uses the new address."
+            changes.warnings.append(warning)
 
 
 def _lost_port_warning(guest: Guest, mac: str, addresses: Sequence[str], reason: str) -> str:
