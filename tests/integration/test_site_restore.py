@@ -299,6 +299,10 @@ def ask_neighbour(cloud: Cloud, name: str, line: str) -> str:
     return ask()
 
 
+def list_addresses(port: Any) -> str:
+    return " ".join(sorted(ip["ip_address"] for ip in port.fixed_ips))
+
+
 def test_people_go_on_after_the_last_backup(cloud: Cloud, later: dict[str, str]) -> None:
     """Alice creates, deletes, resizes, starts and stops instances, and hands a volume over. The operator moves an instance."""
 
@@ -307,10 +311,16 @@ def test_people_go_on_after_the_last_backup(cloud: Cloud, later: dict[str, str])
         later.update(handed=handed.id, gone=api.create_volume_snapshot(handed.id, name="gone", timeout=300).id)
         later["doomed"] = create_instance(api, "doomed").id
         attach_volume(api, api.compute.find_server("mover"), handed)
+        later["dual"] = api.network.create_network(name="dual").id
+        api.network.create_subnet(network_id=later["dual"], cidr="10.8.0.0/24", ip_version=4)
+        api.network.create_subnet(network_id=later["dual"], cidr="fd08::/64", ip_version=6, ipv6_address_mode="slaac")
+        later["port"] = api.network.create_port(network_id=later["dual"], name="second").id
 
     def change_instances(api: Any) -> None:
         mover = api.compute.find_server("mover")
         young = create_instance(api, "young")
+        later["dual_port"] = api.compute.create_server_interface(young, net_id=later["dual"]).port_id
+        later["dual_addresses"] = list_addresses(api.network.get_port(later["dual_port"]))
         network = api.network.create_network(name="young")
         api.network.create_subnet(network_id=network.id, cidr="10.9.0.0/24", ip_version=4)
         api.compute.create_server_interface(young, net_id=network.id)
@@ -321,6 +331,7 @@ def test_people_go_on_after_the_last_backup(cloud: Cloud, later: dict[str, str])
         wait_for_status(api, mover, "VERIFY_RESIZE")
         api.compute.confirm_server_resize(mover)
         wait_for_status(api, mover, "ACTIVE")
+        api.compute.create_server_interface(mover, port_id=later["port"])
         api.compute.stop_server(mover)
         later["young"] = young.id
 
@@ -361,6 +372,34 @@ def test_a_lost_controller_comes_back(cloud: Cloud, later: dict[str, str]) -> No
     assert_cloud_serves(cloud, "later", later.values())
     assert ask_instance(BOOT_ID, address=cloud.address(HELLO)) == later["boot_of_hello"]
     assert ask_neighbour(cloud, "young", BOOT_ID) == later["boot_of_young"]
+
+
+def test_ports_that_were_attached_after_the_backup(cloud: Cloud, later: dict[str, str]) -> None:
+    """One is on a stopped instance, and the other has an address from SLAAC. Nova can detach both."""
+    alice = cloud.login("alice")
+    mover = alice(lambda c: c.compute.find_server("mover"))
+
+    def list_attached(api: Any) -> dict[str, Any]:
+        return {
+            port.device_id: port
+            for port in api.network.ports(network_id=later["dual"])
+            if port.device_owner.startswith("compute:")
+        }
+
+    ports = alice(list_attached)
+    for server, port in ports.items():
+        alice(lambda c, server=server, port=port: c.compute.delete_server_interface(port.id, server=server))
+    wait_for(lambda: not alice(list_attached), 300, "the end of the detachments")
+    alice(lambda c: c.network.delete_port(later["port"]))
+    alice(lambda c: c.network.delete_network(later["dual"]))
+
+    assert {server: port.id for server, port in ports.items()} == {mover.id: later["port"], later["young"]: later["dual_port"]}
+    assert (list_addresses(ports[later["young"]]), "fd08:" in later["dual_addresses"]) == (later["dual_addresses"], True)
+
+
+def test_the_younger_instance_has_the_name_of_its_guest(cloud: Cloud, later: dict[str, str]) -> None:
+    young = cloud.login("admin")(lambda c: c.compute.get_server(later["young"]))
+    assert enter(cloud.lab, young.compute_host, f"virsh domname {young.id}").strip() == young.instance_name
 
 
 def test_the_databases_agree_with_what_has_survived(cloud: Cloud, later: dict[str, str]) -> None:
