@@ -104,7 +104,7 @@ class HostFiles:
                 reads[path] = read
         for batch in in_batches(reads, lambda _: 0):
             commands = [reads[path] for path in batch]
-            send = partial(self._send_together, commands, timeout, file_commands.describe_state if len(batch) == 1 else None)
+            send = partial(self.send_together, commands, timeout, file_commands.describe_state if len(batch) == 1 else None)
             outputs = self._gate.read(commands[0].line, send, ignore_pending=ignore_pending)
             for path, output in zip(batch, outputs, strict=True):
                 found[path] = self._after_pending(path, file_commands.parse_state(output.out, limit), limit)
@@ -163,7 +163,10 @@ class HostFiles:
         """Run a script for files as a part of a change. Raise an error if it fails."""
         return file_commands.check_output(self._host, self._run(command, timeout, None))
 
-    def _send_together(self, commands: Sequence[Command], timeout: float, describe: Describe | None = None) -> list[Output]:
+    def send_together(
+        self, commands: Sequence[Command], timeout: float = CHANGE_SECONDS, describe: Describe | None = None
+    ) -> list[Output]:
+        """Run several scripts as `send` does, in one command."""
         outputs = run_together(commands, lambda command: self._run(command, timeout, describe))
         return [file_commands.check_output(self._host, output) for output in outputs]
 

@@ -118,7 +118,7 @@ class _Writer:
 
     def _send_batch(self, names: Sequence[str], what: str) -> None:
         entries = [self._new_entry(name) for name in names]
-        self._files.send(create_entries(self._top, entries, owner=self._owner, label=what))
+        self._files.send_together(create_entries(self._top, entries, owner=self._owner, label=what))
 
     def _new_entry(self, name: str) -> NewEntry:
         entry = self._wanted[name]

@@ -1,77 +1,65 @@
 # shellcheck shell=sh disable=SC2154  # store.sh sets $store, stage.sh $stage, paths.sh $path, and file_commands.py $format
-# Create entries of the tree in the folder $1, with the owner $2. $3: the folder of the records, $4: names the stage.
-# The first $5 bytes of stdin set the variables text0, text1, ... They are no arguments, which all users could see. Then follow groups:
-#   group FOLDER MODE ENTRY...   FOLDER is '' or begins with a slash. An ENTRY has four words:
-#   text NAME NUMBER SUM         one of these variables
-#   file NAME SIZE SUM           the next bytes of stdin
-#   folder NAME - -
-#   link NAME TARGET -
-# All entries are complete in the stage before one is moved to its place. No link in the tree is followed. Unlike write.sh, this
-# needs at most one program for a file, because there is no old file whose attributes or content must survive.
+# Create entries in one folder, and the content of those that are folders. $1: the top of a tree. $2: the folder in it, which is '' or
+# begins with a slash. No link in that part is followed. $3: a number for the stage, $4: the folder of the records.
+# The first $5 bytes of stdin are the steps, which call programs and the functions below. They are no arguments, which all users
+# could see. Each NAME begins with `./`.
+# All entries are complete in the stage before one is moved to its place. Unlike write.sh, this needs at most one program for a file,
+# because there is no old file whose attributes or content must survive.
 set -e
 resolve "$1" && [ -d "$path" ] || { echo "the folder $1 does not exist" >&2; exit 1; }
-top=${path%/} owner=$2
-find_store "$3"
-texts=$(head -c "$5")
-eval "$texts"
+folder=${path%/}$2
+find_store "$4"
+steps=$(head -c "$5")
 umask 077
-open_stage "$top/$4"
-shift 5
-trap 'enter "$top"; close_stage' EXIT
+enter "$folder"
+exec 6<.
+place=/proc/self/fd/6
+stage_path=$folder/.nornir-stack.$3.part
+take_stage
+trap 'cd -P "$place"; close_stage' EXIT
 trap 'exit 143' TERM INT HUP
+mkdir -- "$stage/new.part"
+cd -P -- "$stage/new.part"
 
-prepare() {
-    number=0
-    while [ $# != 0 ]; do
-        number=$((number + 1)) folder=$top$2 mode=$3
-        shift 3
-        mkdir -- "$stage/$number.part"
-        cd -P -- "$stage/$number.part"
-        # If there is no space for the records, the next change only keeps a copy too many.
-        [ -d "$store/written$folder" ] || mkdir -p -- "$store/written$folder" 2>/dev/null || :
-        while [ "${1:-group}" != group ]; do
-            case $1 in
-            text | file)
-                if [ "$1" = text ]; then eval "printf %s \"\$text$3\""; else head -c "$3"; fi >"./$2"
-                { printf '%s%s  %s\n' "$format" "$4" "$folder/$2" >"$store/written$folder/$2.sha256"; } 2>/dev/null || :
-                ;;
-            folder) mkdir -- "./$2" ;;
-            link) ln -sT -- "$3" "./$2" ;;
-            esac
-            shift 4
-        done
-        [ -z "$owner" ] || with_entries . chown -h -- "$owner" # first, since it removes the set-user-ID bit
-        [ -z "$mode" ] || with_entries . chmod -- "$mode"
+# make_record_folders NAME... If there is no space for the records, the next change only keeps a copy too many.
+make_record_folders() {
+    for name; do
+        shift
+        [ -d "$store/written$folder${name#.}" ] || set -- "$@" "$store/written$folder${name#.}"
     done
+    [ $# = 0 ] || mkdir -p -- "$@" 2>/dev/null || :
 }
 
+# record NAME CHECKSUM
+record() { { printf '%s%s  %s\n' "$format" "$2" "$folder${1#.}" >"$store/written$folder${1#.}.sha256"; } 2>/dev/null || :; }
+
+# write_text NAME CHECKSUM TEXT
+write_text() {
+    printf %s "$3" >"$1"
+    record "$1" "$2"
+}
+
+# write_stdin NAME CHECKSUM SIZE
+write_stdin() {
+    head -c "$3" >"$1"
+    record "$1" "$2"
+}
+
+# sync_files NAME... Parallel calls share the commits of the file system's journal.
+sync_files() {
+    if [ $# -le 32 ]; then sync -- "$@"; else printf '%s\0' "$@" | xargs -0 -n 32 -P 4 sync --; fi
+}
+
+# move NAME...
 move() {
-    number=0
-    while [ $# != 0 ]; do
-        number=$((number + 1))
-        enter "$top$2"
-        with_entries "$stage/$number.part" mv -f -t . --
-        if [ -e /sys/fs/selinux/enforce ] && command -v restorecon >/dev/null; then is_labelled=yes; else is_labelled=; fi
-        shift 3
-        while [ "${1:-group}" != group ]; do
-            [ -z "$is_labelled" ] || [ "$1" = link ] || restorecon -- "./$2"
-            shift 4
-        done
-    done
+    mv -f -t "$place" -- "$@"
+    cd -P "$place"
+    if [ -e /sys/fs/selinux/enforce ] && command -v restorecon >/dev/null; then
+        for name; do [ -L "$name" ] || restorecon -R -- "$name"; done
+    fi
 }
 
-# with_entries FOLDER WORD...: run a command with the entries of a folder as further arguments.
-with_entries() {
-    listed=$1
-    shift
-    for entry in "$listed"/* "$listed"/.[!.]* "$listed"/..?*; do
-        if [ -e "$entry" ] || [ -L "$entry" ]; then set -- "$@" "$entry"; fi
-    done
-    "$@"
-}
-
-prepare "$@"
-# Parallel calls share the commits of the file system's journal.
-find "$stage/" -type f -print0 | xargs -0 -r -n 32 -P 4 sync --
-move "$@"
+eval "$steps"
 sync -- .
+rmdir -- "$stage/new.part" "./${stage_path##*/}"
+trap - EXIT

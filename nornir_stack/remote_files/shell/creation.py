@@ -2,10 +2,11 @@
 
 import posixpath
 import re
+import shlex
+import zlib
 from collections import defaultdict
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
-from shlex import quote
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from nornir_stack.commands import Command
@@ -17,7 +18,7 @@ from nornir_stack.secret import reveal
 
 # A shell keeps such a text unchanged in any locale. For a longer one, its parser takes more time than the start of a program.
 _SHORT_TEXT = re.compile(rb"[ -~\t\r\n]{0,16384}")
-_MANY_FILES = 3  # from this number on, create.sh starts fewer programs than write.sh
+_MANY_FILES = 3  # from this number on, create.sh starts less than half the programs of write.sh
 
 
 @dataclass(frozen=True)
@@ -31,32 +32,62 @@ class NewEntry:
     target: str = ""
 
 
-def create_entries(top: str, entries: Sequence[NewEntry], *, owner: str, label: str, stage: str = "") -> Command:
-    """Return the command that creates entries. Each folder must come before its content.
+def create_entries(top: str, entries: Sequence[NewEntry], *, owner: str, label: str, stage: str = "") -> list[Command]:
+    """Return the commands that create entries: one for each old folder that gets some. Each folder must come before its content.
 
-    Commands with the same `top` and `stage` must not run at the same time.
+    A new folder appears together with its content. Commands with the same folder and `stage` must not run at the same time.
     """
-    groups: dict[tuple[str, str], list[NewEntry]] = defaultdict(list)
+    old_folder_of: dict[str, str] = {}
+    by_old_folder: dict[str, list[NewEntry]] = defaultdict(list)
     for entry in entries:
-        groups[posixpath.dirname(entry.name), entry.mode].append(entry)
-    words: list[str] = []
-    texts: list[str] = []
-    contents: list[bytes] = []
-    for (folder, mode), members in groups.items():
-        words += ["group", f"/{folder}" if folder else "", mode]
-        for entry in members:
-            name = posixpath.basename(entry.name)
-            if entry.kind != "file":
-                words += [entry.kind, name, entry.target, "-"]
-            elif _SHORT_TEXT.fullmatch(entry.content):
-                words += ["text", name, str(len(texts)), checksum_of(entry.content)]
-                texts.append(f"text{len(texts)}={quote(entry.content.decode())}\n")
-            else:
-                words += ["file", name, str(len(entry.content)), checksum_of(entry.content)]
-                contents.append(entry.content)
+        parent = posixpath.dirname(entry.name)
+        old_folder = old_folder_of.get(parent, parent)
+        old_folder_of[entry.name] = old_folder
+        below = entry.name.removeprefix(old_folder).lstrip("/")
+        by_old_folder[old_folder].append(replace(entry, name=f"./{below}"))
+    return [
+        _create_in(top, folder, members, owner=owner, label=label, stage=stage) for folder, members in by_old_folder.items()
+    ]
+
+
+def _create_in(top: str, folder: str, entries: Sequence[NewEntry], *, owner: str, label: str, stage: str) -> Command:
+    folders = [entry.name for entry in entries if entry.kind == "folder"]
+    steps = [["make_record_folders", ".", *folders]]
+    if folders:
+        steps.append(["mkdir", "--", *folders])
+    contents = []
+    for entry in entries:
+        if entry.kind == "link":
+            steps.append(["ln", "-sT", "--", entry.target, entry.name])
+        elif entry.kind == "file" and _SHORT_TEXT.fullmatch(entry.content):
+            steps.append(["write_text", entry.name, checksum_of(entry.content), entry.content.decode()])
+        elif entry.kind == "file":
+            steps.append(["write_stdin", entry.name, checksum_of(entry.content), str(len(entry.content))])
+            contents.append(entry.content)
+    steps += _last_steps(entries, owner)
+    script = "\n".join(map(shlex.join, steps))
     return file_commands.create_command(
-        top, words, owner=owner, stage=stage, texts="".join(texts).encode(), contents=contents, label=label
+        top,
+        f"/{folder}" if folder else "",
+        stage=zlib.crc32(reveal(stage)),
+        steps=reveal(script),
+        contents=contents,
+        label=label,
     )
+
+
+def _last_steps(entries: Sequence[NewEntry], owner: str) -> list[list[str]]:
+    """Return the steps of create.sh after the contents are written. Each is for many entries."""
+    steps = []
+    names = [entry.name for entry in entries]
+    if owner:  # first, since it removes the set-user-ID bit
+        steps.append(["chown", "-h", "--", owner, *names])
+    for mode in sorted({entry.mode for entry in entries if entry.mode}):
+        steps.append(["chmod", "--", mode, *(entry.name for entry in entries if entry.mode == mode)])
+    if files := [entry.name for entry in entries if entry.kind == "file"]:
+        steps.append(["sync_files", *files])
+    steps.append(["move", *(name for name in names if posixpath.dirname(name) == ".")])
+    return steps
 
 
 def join_creations(changes: Sequence[FileChange], *, missing: Collection[str], owner: str) -> list[Step]:
@@ -77,6 +108,7 @@ def join_creations(changes: Sequence[FileChange], *, missing: Collection[str], o
         if len(entries) >= _MANY_FILES:
             label = f"write {len(entries)} files in {folder}"
             paths = [posixpath.join(folder, entry.name) for entry in entries]
-            steps.append(Step(create_entries(folder, entries, owner=owner, label=label, stage=entries[0].name), paths))
+            [command] = create_entries(folder, entries, owner=owner, label=label, stage=entries[0].name)
+            steps.append(Step(command, paths))
             created.update(paths)
     return steps + [Step(change.command, [change.path]) for change in changes if change.path not in created]

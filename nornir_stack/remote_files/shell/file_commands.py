@@ -131,12 +131,10 @@ def install_command(path: str, content: FileState, *, mode: str, owner: str, now
     return sh(_INSTALL, *words, label=f"write {path}{_naming(copy)}")
 
 
-def create_command(
-    folder: str, entries: Sequence[str], *, owner: str, stage: str, texts: bytes, contents: Sequence[bytes], label: str
-) -> Command:
-    """Return the command that creates the entries of a tree. create.sh explains the arguments."""
-    words = (folder, owner, HOST_FOLDER, stage, str(len(texts)), *entries)
-    return sh(_CREATE, *words, stdin=b"".join([texts, *contents]), label=label)
+def create_command(top: str, folder: str, *, stage: int, steps: bytes, contents: Sequence[bytes], label: str) -> Command:
+    """Return the command that creates entries in a folder. create.sh explains the arguments."""
+    words = (top, folder, str(stage), HOST_FOLDER, str(len(steps)))
+    return sh(_CREATE, *words, stdin=b"".join([steps, *contents]), label=label)
 
 
 def remove_command(path: str, now: FileState) -> Command:

@@ -10,16 +10,21 @@ find_stage() {
     stage_path=${1%/*}/.nornir-stack.${stage_sum%% *}.part
 }
 
-# open_stage FILE [KEEP]: as find_stage, and create and open the stage. Delete all its entries but KEEP.
+# open_stage FILE [KEEP]: find_stage and take_stage.
 open_stage() {
     find_stage "$1"
+    take_stage "${2-}"
+}
+
+# take_stage [KEEP]: create and open the stage $stage_path in the working directory. Delete all its entries but KEEP.
+take_stage() {
     [ -e "./${stage_path##*/}" ] || [ -L "./${stage_path##*/}" ] || mkdir -m 700 -- "./${stage_path##*/}"
     [ ! -L "./${stage_path##*/}" ] || refuse "$stage_path is a link. Remove it."
     exec 5<"./${stage_path##*/}/."
     require_opened "$stage" "$stage_path"
     is_closed "$stage/." || refuse "Another user can write to $stage_path. Remove it."
     for entry in "$stage"/*.part; do
-        [ ! -e "$entry" ] || [ "${entry##*/}" = "${2-}" ] || rm -rf --one-file-system -- "$entry"
+        [ ! -e "$entry" ] || [ "${entry##*/}" = "${1-}" ] || rm -rf --one-file-system -- "$entry"
     done
 }
 

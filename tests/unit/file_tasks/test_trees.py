@@ -32,6 +32,7 @@ ODD_NAMES = [
     "back\\slash",
     "a|b",
     "é",
+    "Ł",
     "..x",
     ".h",
     "group",
@@ -71,6 +72,35 @@ def test_the_number_of_commands_does_not_grow_with_the_files(host):
         make_tree(host.source, {f"d{number % 4}/f{number}": content for number in range(30)})
         assert host.run(system.tree, **of(host)).ok
         assert len(host.sent) == commands
+
+
+def test_the_number_of_programs_does_not_grow_with_new_folders(host, tmp_path, monkeypatch):
+    log = tmp_path / "programs"
+    (tmp_path / "bin").mkdir()
+    for program in ("mkdir", "chmod", "mv", "readlink", "sync"):
+        (tmp_path / "bin" / program).write_text(f'#!/bin/sh\necho {program} >>{log}\nexec {shutil.which(program)} "$@"\n')
+        (tmp_path / "bin" / program).chmod(0o755)
+    monkeypatch.setattr(session, "PRELUDE", f"{session.PRELUDE}PATH={tmp_path}/bin:$PATH\n")
+    started = []
+    for folders in (1, 10):
+        make_tree(host.source, {f"d{number}/e/file": "x" for number in range(folders)})
+        log.write_text("")
+        assert host.run(system.tree, **of(host, path=f"{host.root}/{folders}")).ok
+        assert read_tree(host.root / str(folders)) == read_tree(host.source)
+        started.append(log.read_text().split())
+    assert "mv" in started[0]
+    assert started[0] == started[1]
+
+
+@pytest.mark.usefixtures("any_shell")
+def test_new_entries_are_prepared_in_their_own_folder(host):
+    """It may be another mount, to which no move is atomic. Here it has the set-group-ID bit, which only its own entries inherit."""
+    make_tree(host.root / "app", {"shared": None, "plain": None})
+    (host.root / "app/shared").chmod(0o2755)
+    make_tree(host.source, {"a": "\0a", "plain/new/b": "\0b", "shared/new/c": "\0c", "shared/new/link": "-> c", "z": "\0z"})
+    host.change(system.tree, **of(host))
+    assert read_tree(host.root / "app") == read_tree(host.source)
+    assert (mode_of(host.root / "app/shared/new"), mode_of(host.root / "app/plain/new")) == (0o2755, 0o755)
 
 
 def test_a_tree_larger_than_a_batch(host, monkeypatch):
@@ -301,6 +331,7 @@ def test_equal_files_of_a_set_get_their_mode_and_links_stay(host):
     assert [read_tree(host.root)[name] for name in ("link", "dangling", "made")] == ["-> target", "-> made", "x"]
 
 
+@pytest.mark.usefixtures("any_shell")
 def test_many_new_files_arrive_completely_or_not_at_all(host, monkeypatch):
     """A limit for the size of files stands for a full disk."""
     monkeypatch.setattr(session, "PRELUDE", f"{session.PRELUDE}trap '' XFSZ; ulimit -f 2\n")

@@ -84,7 +84,7 @@ def test_the_commands_for_many_files_refuse_a_link(place):
     (place.home / "tenant.file").symlink_to(place.kept / "file")
     for path in ("tenant.link/file", "tenant.file"):
         place.assert_refused(place.run(file_commands.compare_command({f"{place.home}/{path}": b"private"}, 100, "mark")))
-    create = create_entries(f"{place.home}/tenant.link", [NewEntry("file", "new", "644")], owner="", label="create")
+    [create] = create_entries(f"{place.home}/tenant.link", [NewEntry("file", "new", "644")], owner="", label="create")
     place.assert_refused(place.run(create))
 
 
