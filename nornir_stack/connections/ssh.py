@@ -10,11 +10,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
+import asyncssh
+from asyncssh.constants import MSG_IGNORE
 from nornir.core.configuration import DEFAULT_SSH_CONFIG, Config
 
 from nornir_stack.caching import shared_cache
 from nornir_stack.changes.run_state import SLOT
-from nornir_stack.connections.asyncssh_import import asyncssh
 from nornir_stack.connections.event_loop import get_loop, run_in_loop
 from nornir_stack.connections.plugins import Login, Plugin
 from nornir_stack.connections.shell.connection import ShellConnection
@@ -191,7 +192,7 @@ def _skip_empty_packets(connection: asyncssh.SSHClientConnection) -> None:
         return
 
     def send_unless_empty(kind: int, *rest: object, **named: object) -> None:
-        if kind != asyncssh.constants.MSG_IGNORE:
+        if kind != MSG_IGNORE:
             send(kind, *rest, **named)
 
     vars(connection)["_send_packet"] = send_unless_empty

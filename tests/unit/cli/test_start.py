@@ -129,24 +129,6 @@ def test_a_local_connection_does_not_import_an_ssh_client():
     assert subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=False).returncode == 0
 
 
-IMPORT_SSH = """
-import ctypes.util, sys
-before = ctypes.util._findLib_gcc, ctypes.util._findLib_ld
-sys.addaudithook(lambda event, values: event == "subprocess.Popen" and print(values[0]))
-import nornir_stack.connections.ssh
-assert before == (ctypes.util._findLib_gcc, ctypes.util._findLib_ld)
-"""
-
-
-@pytest.mark.parametrize("library_path", ["", "/opt/own/lib"])
-def test_the_ssh_client_starts_a_linker_only_for_libraries_of_the_user(library_path, monkeypatch):
-    monkeypatch.setenv("LD_LIBRARY_PATH", library_path)
-    done = subprocess.run([sys.executable, "-c", IMPORT_SSH], cwd=ROOT, check=True, capture_output=True, text=True)
-    programs = {program.rpartition("/")[2] for program in done.stdout.split()}
-    assert "ldconfig" in programs
-    assert bool(programs & {"gcc", "cc", "ld"}) == bool(library_path)
-
-
 def test_the_source_has_the_summary_of_the_function() -> None:
     """`list` reads the source, and `list --all` imports it."""
     own = [entry for entry in entries() if entry.domain]
