@@ -71,7 +71,7 @@ class SavedHost:
         manifest = Manifest(database_backup=label, controller="c1", compute_ids={}, mounts={}, instances={})
         digest = enter(self.lab, "c1", 'mkdir -p "$1"; head -c 1M /dev/urandom | tee "$1/rows" | sha256sum', DATABASE_FOLDER)
         write = 'mkdir -p "$1"; printf %s "$2" >"$1/manifest.json"'
-        enter(self.lab, "c1", write, f"{DATABASE_FOLDER}/cloud/{label}", galera_manifest(label, **changes))
+        enter(self.lab, "c1", write, f"{DATABASE_FOLDER}/openstack/{label}", galera_manifest(label, **changes))
         well(run_task(self.nr, bind(save_databases, identity=identity)))
         well(run_task(self.nr, bind(save_manifest, identity=identity, manifest=manifest, place=ELSEWHERE)))
         return digest
