@@ -59,6 +59,8 @@ from .execution.chain_parts import Stage as Stage
 from .execution.chain_parts import bind as bind
 from .execution.chain_parts import interrupts_host as interrupts_host
 from .execution.host_runner import survey as survey
+from .http_probe import probe_http as probe_http
+from .http_probe import probe_port as probe_port
 from .inventory import load as load
 from .lab import Lab as Lab
 from .lab import lab_of_inventory as lab_of_inventory
@@ -68,6 +70,14 @@ from .node.login_checks import checked_by_login as checked_by_login
 from .node.transfer_progress import show_transfer as show_transfer
 from .notifications.when_to_send import report_problems as report_problems
 from .paths import state_folder as state_folder
+from .present_state import find_text as find_text
+from .present_state import has_file as has_file
+from .present_state import is_active as is_active
+from .present_state import observe as observe
+from .present_state import read_rows as read_rows
+from .present_state import read_text as read_text
+from .present_state import succeeds as succeeds
+from .present_state import write_own_file as write_own_file
 from .reports.progress import show_progress as show_progress
 from .reports.report import Interrupted as Interrupted
 from .reports.report import Report as Report

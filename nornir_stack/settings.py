@@ -167,6 +167,12 @@ LocalPath = Annotated[
 ]
 PathPattern = Annotated[str, matching(r"/[\w./+:@~*?\[\]-]*", "an absolute path, also with the wildcards * ? [ ]")]
 HostName = Annotated[str, matching(HOST_NAME, "a host name: letters, digits, - and dots")]
+# No quote, because apt's files have the URL in quotes.
+_URL_PATH = r"/[\w.~:/?\[\]@!$&()*+,;=%-]*"
+URL = (
+    r"(https?|ftp)://([\w.~:!$&*+,;=%-]+@)?([\w.-]+|\[[0-9A-Fa-f:.]+\])(:[1-9]\d{0,4})?" + rf"({_URL_PATH})?|file://{_URL_PATH}"
+)
+Url = Annotated[str, matching(URL, "a URL such as http://mirror.example.net:3142")]
 Domain = Annotated[str, matching(r"[A-Za-z0-9]([A-Za-z0-9_.-]*[A-Za-z0-9])?", "a domain, such as example.net")]
 Device = Annotated[str, matching(DEVICE_NAME, "the name of a network interface (up to 15 letters, digits, dots, - and _)")]
 

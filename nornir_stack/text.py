@@ -2,6 +2,7 @@
 
 import difflib
 import hashlib
+import json
 import re
 import time
 from collections import defaultdict
@@ -15,6 +16,8 @@ _MINUTE, _HOUR, _DAY = 60, 3600, 86400
 _AGE = re.compile(r"[0-9]{1,5} ?d")  # only days: `6m` would be minutes, but mean months
 
 _SLIP = 0.8  # difflib's ratio for one wrong letter of five
+# YAML does not allow these characters, or reads them as the end of a line.
+_NOT_IN_YAML = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 
 
 def parse_cutoff(text: str, now: datetime) -> datetime:
@@ -233,3 +236,17 @@ def advised_chain(message: str) -> str:
     """
     found = re.search(r"\bRun ([a-z]+\.[a-z_]+)\.$", message)
     return found[1] if found else ""
+
+
+def short_name(name: str) -> str:
+    """Return a host name up to its first dot. Ceph and RabbitMQ know a host by this name."""
+    return name.partition(".")[0]
+
+
+def format_yaml(data: object, *, indent: int | None = None) -> str:
+    """Format data as JSON that every YAML parser reads as the same data.
+
+    By default, `json` writes an emoji as two escapes. YAML reads them as two invalid characters.
+    """
+    text = json.dumps(data, indent=indent, ensure_ascii=False)
+    return _NOT_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text)

@@ -58,6 +58,7 @@ _TOPICS = {
     "chains.cluster": "Clusters",
     "arguments": "Arguments of tasks",
     "node.dry_run_steps": "Tasks as steps of a dry run",
+    "present_state": "The host as it is, also in a dry run",
     "changes.watching": "Tasks of other plugins",
     "selection": "Choose hosts",
     "execution": "Read hosts",
@@ -73,7 +74,12 @@ _TOPICS = {
     "text": "Texts for people",
     "errors": "Errors",
 }
-_SAME_TOPIC = {"execution.chain_parts": "chains", "reports.report": "results", "reports.survey": "results"}
+_SAME_TOPIC = {
+    "http_probe": "connections",
+    "execution.chain_parts": "chains",
+    "reports.report": "results",
+    "reports.survey": "results",
+}
 _TYPES: dict[Any, str] = {
     Any: "any value",
     str: "text",

@@ -5,7 +5,7 @@ from functools import partial
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, bind, chain, hosts, role, settings_of
+from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, bind, chain, hosts, observe, role, settings_of
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.member.datadir import clear_bootstrap_leftovers
 from nornir_stack.tasks.galera.member.declared import DB, member_addresses
@@ -23,7 +23,7 @@ from nornir_stack.tasks.galera.setup.certificates import (
     with_library_tls,
     write_member_certificate,
 )
-from nornir_stack.tasks.system.door import check_restart, get_family, is_stale, observe
+from nornir_stack.tasks.system.door import check_restart, get_family, is_stale
 
 ARBITRATOR = role("arbitrator")
 _PORT = "4567/tcp"

@@ -5,12 +5,11 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, Survey, chain, hosts, join_words
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, Survey, chain, hosts, join_words, read_rows
 from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status, read_member
 from nornir_stack.tasks.galera.setup.harmful_options import CHECKED_OPTIONS, describe_harm
-from nornir_stack.tasks.system.door import read_rows
 
 _SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema')"
 _TABLES = f"""

@@ -9,13 +9,13 @@ from shlex import quote
 from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Result, parses_arguments, settings_of, sh
+from nornir_stack import MySqlClient, Node, RefusedError, Result, observe, parses_arguments, probe_http, settings_of, sh
 from nornir_stack.inventory import addresses_of, networks_of
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.member.client_access import FULL_DISK_BYTES, blocks_clients
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.loadbalancer.door import health_check_ports, load_balancers
-from nornir_stack.tasks.system.door import UNIT_FOLDER, is_stale, observe, probe_http, render_own_file
+from nornir_stack.tasks.system.door import UNIT_FOLDER, is_stale, render_own_file
 from nornir_stack.text import format_endpoint
 
 SCRIPT = "/usr/local/sbin/galera-health"

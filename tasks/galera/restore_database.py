@@ -5,7 +5,21 @@ import time
 
 from nornir.core.task import Task
 
-from nornir_stack import BoundTask, Node, RefusedError, Result, Run, Survey, UsageError, bind, chain, hosts, read_script, sh
+from nornir_stack import (
+    BoundTask,
+    Node,
+    RefusedError,
+    Result,
+    Run,
+    Survey,
+    UsageError,
+    bind,
+    chain,
+    hosts,
+    read_script,
+    read_text,
+    sh,
+)
 from nornir_stack.tasks.galera.backups.fetch import UNIT, fetch_stages, remove_staging, staging_folder
 from nornir_stack.tasks.galera.backups.observe import choose_place, product_blockers
 from nornir_stack.tasks.galera.backups.private_restore import PrivateRestore, choose_private_restore
@@ -16,7 +30,6 @@ from nornir_stack.tasks.galera.backups.restore_plan import least_space
 from nornir_stack.tasks.galera.backups.target import Target, future_problems, parse_target
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.storage.door import run_transient_unit
-from nornir_stack.tasks.system.door import read_text
 
 _COPY = PRIVATE_SERVER + read_script("backups/copy_tables.sh")
 _NAME = re.compile(r"[A-Za-z0-9_$-]{1,64}")

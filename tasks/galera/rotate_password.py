@@ -6,14 +6,13 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, bind, chain
+from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, bind, chain, read_rows
 from nornir_stack.secret import require_no_doubt
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status
 from nornir_stack.tasks.galera.setup.accounts import require_hashes_accepted
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.tasks.galera.steps.checks import first_synced
-from nornir_stack.tasks.system.door import read_rows
 
 _NATIVE = "mysql_native_password"
 _NEW = "only the new password"

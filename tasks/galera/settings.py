@@ -23,6 +23,7 @@ from nornir_stack.settings import (
     SettingsProblem,
     Size,
     Text,
+    Url,
     WholeSeconds,
     address_from_hostname,
     matching,
@@ -34,7 +35,7 @@ from nornir_stack.tasks.galera.setup.privileges import exact_grant, raw_targets
 from nornir_stack.tasks.galera.setup.provider_options import provider_problems
 from nornir_stack.tasks.galera.setup.refused_options import normalize_name, option_problems, option_warnings
 from nornir_stack.tasks.storage.door import BackupBucket
-from nornir_stack.tasks.system.door import Url, product_notes
+from nornir_stack.tasks.system.door import product_notes
 from nornir_stack.value_parsers import IPV4
 
 Identifier = Annotated[str, matching(r"[A-Za-z0-9_$]{1,64}", "a plain name: up to 64 letters, digits, _ and $")]

@@ -5,7 +5,7 @@ from functools import partial
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Check, Duration, Node, Result, Run, Survey, bind, chain, hosts, join_words, settings_of
+from nornir_stack import Check, Duration, Node, Result, Run, Survey, bind, chain, hosts, join_words, probe_port, settings_of
 from nornir_stack.tasks import system
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
@@ -19,7 +19,6 @@ from nornir_stack.tasks.loadbalancer.keepalived import (
 )
 from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
 from nornir_stack.tasks.loadbalancer.settings import FAILOVER_SECONDS, LOADBALANCER, LoadBalancer, load_balancers
-from nornir_stack.tasks.system.door import probe_port
 
 _CHECK_SECONDS = 10.0  # a backend may restart its health endpoint just now
 

@@ -5,7 +5,7 @@ import time
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, command, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, command, has_file, observe, settings_of, sh, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.loadbalancer.haproxy_config import (
     CHROOT,
@@ -20,7 +20,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_runtime import ending_writer_sessio
 from nornir_stack.tasks.loadbalancer.server_states import forced_states, parse_states, read_saved_states, save_forced_states
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.loadbalancer.virtual_ip import allow_nonlocal_bind, public_address, virtual_address
-from nornir_stack.tasks.system.door import get_family, has_file, observe, write_own_file
+from nornir_stack.tasks.system.door import get_family
 from nornir_stack.text import parse_pairs
 
 TMPFILES = "/etc/tmpfiles.d/nornir-stack-haproxy.conf"

@@ -8,7 +8,20 @@ from typing import cast
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, RefusedError, Result, Survey, parses_arguments, read_script, settings_of, sh
+from nornir_stack import (
+    Check,
+    Node,
+    RefusedError,
+    Result,
+    Survey,
+    find_text,
+    observe,
+    parses_arguments,
+    read_script,
+    settings_of,
+    sh,
+    write_own_file,
+)
 from nornir_stack.tasks import system
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
@@ -28,7 +41,7 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
 )
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, PEER_PORT, LoadBalancer, load_balancers
 from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT, public_route, remove_address
-from nornir_stack.tasks.system.door import find_text, get_family, observe, write_drop_in, write_own_file
+from nornir_stack.tasks.system.door import get_family, write_drop_in
 
 _PROBE = read_script("keepalived.sh")
 _PROBE_SECONDS = 150.0

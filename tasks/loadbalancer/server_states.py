@@ -3,10 +3,9 @@
 Between reloads the file has only the servers that are drained or in maintenance. The health of the others would be outdated.
 """
 
-from nornir_stack import Node
+from nornir_stack import Node, read_text, write_own_file
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.loadbalancer.haproxy_config import STATE_FILE
-from nornir_stack.tasks.system.door import read_text, write_own_file
 
 NO_STATE = "1\n# be_id be_name srv_id srv_name\n"
 _FORMAT = StoredFormat("HAProxy's file of server states", version=1)  # HAProxy writes the version into the first line

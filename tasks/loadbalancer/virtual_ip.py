@@ -3,7 +3,7 @@
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, find_text, has_file, observe, read_script, settings_of, sh
 from nornir_stack.tasks import system
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived_config import (
@@ -16,7 +16,7 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
     list_public_routes,
 )
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress, load_balancers
-from nornir_stack.tasks.system.door import UNIT_FOLDER, drop_in_path, find_text, get_family, has_file, observe, write_unit_file
+from nornir_stack.tasks.system.door import UNIT_FOLDER, drop_in_path, get_family, write_unit_file
 
 UNIT = "nornir-stack-virtual-address.service"
 PUBLIC_UNIT = "nornir-stack-public-address.service"

@@ -6,11 +6,12 @@ from pathlib import Path
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Secret, UsageError, settings_of
+from nornir_stack import Node, RefusedError, Result, Secret, UsageError, find_text, settings_of
 from nornir_stack.tasks.monitoring.exporters import Program, install_program, is_run_by_others
 from nornir_stack.tasks.monitoring.server.login import WEB_CONFIG, WEB_FLAG
 from nornir_stack.tasks.monitoring.settings import ALERTMANAGER_PORT, Monitoring
-from nornir_stack.tasks.system.door import find_text, format_yaml, render_own_file
+from nornir_stack.tasks.system.door import render_own_file
+from nornir_stack.text import format_yaml
 
 CONFIG = "/etc/prometheus/alertmanager.yml"
 # A single Alertmanager needs no port for others. With this port it refuses to start on a host that only has public addresses.

@@ -7,7 +7,7 @@ from pathlib import Path
 from nornir.core.inventory import Host
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Result, UsageError, settings_of, sh
+from nornir_stack import MySqlClient, Node, RefusedError, Result, UsageError, settings_of, sh, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.door import Galera
 from nornir_stack.tasks.loadbalancer.door import HAPROXY_METRICS_PORT
@@ -20,7 +20,6 @@ from nornir_stack.tasks.system.door import (
     metrics_clients,
     render_own_file,
     write_drop_in,
-    write_own_file,
 )
 
 ACCOUNT = "prometheus"  # The exporter runs as this user of the system, so it logs in by the socket.

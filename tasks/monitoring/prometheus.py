@@ -6,7 +6,19 @@ from pathlib import Path
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, command, read_script, settings_of, sh
+from nornir_stack import (
+    Node,
+    RefusedError,
+    Result,
+    command,
+    has_file,
+    observe,
+    read_script,
+    read_text,
+    settings_of,
+    sh,
+    write_own_file,
+)
 from nornir_stack.tasks import system
 from nornir_stack.tasks.monitoring.exporters import Program, render_unit
 from nornir_stack.tasks.monitoring.server.alert_limits import list_limits, render_rules
@@ -22,15 +34,7 @@ from nornir_stack.tasks.monitoring.server.prometheus_config import (
     render_targets,
 )
 from nornir_stack.tasks.monitoring.settings import FOLDER, PROMETHEUS_PORT, Monitoring
-from nornir_stack.tasks.system.door import (
-    check_restart,
-    drop_in_path,
-    has_file,
-    observe,
-    read_text,
-    write_drop_in,
-    write_own_file,
-)
+from nornir_stack.tasks.system.door import check_restart, drop_in_path, write_drop_in
 
 UNIT = "prometheus.service"
 CONFIG = "/etc/prometheus/prometheus.yml"

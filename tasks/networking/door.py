@@ -1,8 +1,17 @@
 """The door of `networking`: other domains import from here, and from no other module of it.
 
-Other domains use these to read the network of a host, and to give it links and uplinks.
+Other domains use these to read the network of a host, and to give it links, uplinks and tables that deny traffic.
 """
 
+lazy from nornir_stack.tasks.networking.deny_tables import (
+    PRIVATE_RANGES,
+    format_chain as format_nft_chain,
+    format_names as format_nft_names,
+    format_set as format_nft_set,
+    format_tables as format_nft_tables,
+    has_tables as has_nft_tables,
+    reload_drop_in as nft_reload_drop_in,
+)
 lazy from nornir_stack.tasks.networking.devices.ovs_bridge import open_vswitch, ovs_bridge
 lazy from nornir_stack.tasks.networking.links import (
     links as apply_links,

@@ -9,6 +9,7 @@ from nornir.core.task import Task
 from nornir_stack import Check, Duration, Node, OpenStackClient, RefusedError, Result, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.door import member_status
+from nornir_stack.tasks.keys.door import require_strong_secret
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
 from nornir_stack.tasks.openstack.ceph.pools import ceph_pools, ceph_users
 from nornir_stack.tasks.openstack.ceph_access.old_users import move_volumes, refuse_partial_move, retire_old_users, share_keys
@@ -66,7 +67,6 @@ from nornir_stack.tasks.openstack.topology import (
     get_topology,
     local_topology,
 )
-from nornir_stack.tasks.system.door import require_strong_secret
 
 _LOGIN_PAGE = "/horizon/auth/login/"
 _OK = 200

@@ -6,6 +6,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Run, chain, hosts, sh
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.door import GALERA_TLS, galera_certificates
+from nornir_stack.tasks.keys.door import certificate_expires_soon
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
@@ -21,7 +22,7 @@ from nornir_stack.tasks.openstack.security.secret_record import require_same_sec
 from nornir_stack.tasks.openstack.services.neutron import OVN_FOLDER, OVN_METADATA_AGENT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, Topology, get_topology
-from nornir_stack.tasks.system.door import certificate_expires_soon, list_running
+from nornir_stack.tasks.system.door import list_running
 
 # The copy of Galera's CA is not ours to renew.
 _FILES = (

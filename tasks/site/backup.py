@@ -7,7 +7,7 @@ from dataclasses import replace
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, bind, chain, hosts
+from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, write_own_file
 from nornir_stack.tasks.galera.door import is_copy_bucket, plan_embedded_backup
 from nornir_stack.tasks.openstack.door import (
     CONTROLLER,
@@ -23,15 +23,7 @@ from nornir_stack.tasks.openstack.door import (
     service_files,
     unknown_disk_advice,
 )
-from nornir_stack.tasks.site.backups.catalog import (
-    MANIFEST,
-    SEAL,
-    Identity,
-    Manifest,
-    StoreContents,
-    describe_backup,
-    locate,
-)
+from nornir_stack.tasks.site.backups.catalog import MANIFEST, SEAL, Identity, Manifest, StoreContents, describe_backup, locate
 from nornir_stack.tasks.site.backups.copies import declared_place, signs_of_a_copy
 from nornir_stack.tasks.site.backups.disks import remove_snapshots, save_disks, snapshot_disks
 from nornir_stack.tasks.site.backups.expiry import expire_backups
@@ -56,7 +48,6 @@ from nornir_stack.tasks.site.backups.store_access import open_store, protect_sto
 from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, FAILED_CHECK, failed_check
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.door import LAST_BACKUP, LastBackup, keep_versions
-from nornir_stack.tasks.system.door import write_own_file
 from nornir_stack.tasks.vm.door import HYPERVISORS, machine_of
 from nornir_stack.text import join_words, require_confirmation, shorten_list
 

@@ -7,18 +7,9 @@ from pathlib import Path
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import (
-    Node,
-    NornirStackError,
-    OpenStackClient,
-    Run,
-    Secret,
-    UsageError,
-    chain,
-    login_parameters,
-    settings_of,
-)
+from nornir_stack import Node, NornirStackError, OpenStackClient, Run, Secret, UsageError, chain, login_parameters, settings_of
 from nornir_stack.tasks.ceph.door import Ceph, change_ceph_keys, check_ceph_key_change
+from nornir_stack.tasks.keys.door import derive_lasting, next_secret
 from nornir_stack.tasks.openstack.door import (
     CLOUD,
     CLOUD_CEPH,
@@ -29,7 +20,6 @@ from nornir_stack.tasks.openstack.door import (
     get_topology,
 )
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
-from nornir_stack.tasks.system.door import derive_lasting, next_secret
 
 _FOLLOWERS = frozenset({"openstack.secret", "ceph.secret"})  # they know that the secret has two parts
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import CommandError, Node, RefusedError, Result, Run, bind, chain, hosts
+from nornir_stack import CommandError, Node, RefusedError, Result, Run, bind, chain, hosts, read_text
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.site.backups.catalog import StoreContents, describe_backup
 from nornir_stack.tasks.site.backups.host_state import host_state
@@ -17,7 +17,6 @@ from nornir_stack.tasks.site.backups.integrity import (
 )
 from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, Store, get_store, read_from, run_restic
 from nornir_stack.tasks.site.backups.store_access import open_store
-from nornir_stack.tasks.system.door import read_text
 
 DAMAGE_REMEDY = "If the data of the store are damaged, move the store aside, and run site.backup to begin a new one."
 FAILED_CHECK = "/var/lib/nornir-stack/failed-store-check"  # names the store

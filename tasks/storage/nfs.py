@@ -4,10 +4,10 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, settings_of
+from nornir_stack import Node, RefusedError, Result, settings_of, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.storage.settings import Export, Storage
-from nornir_stack.tasks.system.door import get_family, write_own_file
+from nornir_stack.tasks.system.door import get_family
 
 _FILE = "/etc/exports.d/nornir-stack.exports"
 _EXPORTED = "/var/lib/nfs/etab"  # written by exportfs

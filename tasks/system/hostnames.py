@@ -11,7 +11,7 @@ from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_r
 from nornir_stack.inventory import declared_names
 from nornir_stack.tasks.system.facts import facts
 from nornir_stack.tasks.system.settings import System
-from nornir_stack.text import format_diff
+from nornir_stack.text import format_diff, short_name
 from nornir_stack.value_parsers import as_address, is_host_name
 
 BEGIN = "# BEGIN nornir-stack: names of the inventory"
@@ -199,8 +199,3 @@ def _without_names(line: str, addresses: Mapping[str, str]) -> str | None:
         return line
     rest = [name for name in names if name not in addresses]
     return f"{address}\t{' '.join(rest)}" if rest else None
-
-
-def short_name(name: str) -> str:
-    """Return a host name up to its first dot. Ceph and RabbitMQ know a host by this name."""
-    return name.partition(".")[0]

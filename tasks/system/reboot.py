@@ -15,11 +15,11 @@ from nornir_stack import (
     TimedOutError,
     UsageError,
     interrupts_host,
+    observe,
     parses_arguments,
     read_script,
     sh,
 )
-from nornir_stack.tasks.system.probes.present_state import observe
 from nornir_stack.tasks.system.time_limits import boot_seconds
 from nornir_stack.text import join_words, parse_lists
 

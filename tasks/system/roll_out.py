@@ -15,9 +15,9 @@ from nornir_stack import (
     TimedOutError,
     continues_dry_run,
     interrupts_host,
+    observe,
     sh,
 )
-from nornir_stack.tasks.system.probes.present_state import observe
 from nornir_stack.tasks.system.software.packages import check_request, get_package_manager, packages
 from nornir_stack.tasks.system.software.transaction import PackageState
 from nornir_stack.tasks.system.systemd.restart_if_stale import read_times, started_before_change

@@ -4,9 +4,8 @@ from typing import Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, parses_arguments, read_script, sh
+from nornir_stack import Node, RefusedError, Result, observe, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.facts import SelinuxMode
-from nornir_stack.tasks.system.probes.present_state import observe
 from nornir_stack.text import format_diff
 
 _READ_MODE = read_script("read_selinux_mode.sh")

@@ -5,8 +5,7 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, settings_of, sh
-from nornir_stack.tasks.system.files.own_files import write_own_file
+from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, settings_of, sh, write_own_file
 from nornir_stack.tasks.system.firewalls.rules import format_ports, merge_ranges
 from nornir_stack.tasks.system.settings import SYSCTL_KEY, System
 from nornir_stack.text import format_diff

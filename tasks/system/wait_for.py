@@ -7,8 +7,7 @@ from urllib.parse import urlsplit, urlunsplit
 
 from nornir.core.task import Task
 
-from nornir_stack import Duration, Node, Result, TimedOutError, UsageError, parses_arguments
-from nornir_stack.tasks.system.probes.http import probe_http, probe_port
+from nornir_stack import Duration, Node, Result, TimedOutError, UsageError, parses_arguments, probe_http, probe_port
 from nornir_stack.text import url_host
 
 _PORTS = range(1, 65536)

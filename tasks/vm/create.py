@@ -10,8 +10,9 @@ from nornir.core.inventory import Host
 from nornir.core.task import Task
 lazy from libvirt import VIR_DOMAIN_XML_INACTIVE, VIR_DOMAIN_XML_SECURE, virConnect
 
-from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, Size, read_script, settings_of, sh
-from nornir_stack.tasks.system.door import add_known_host, generate_host_key, observe, product_notes
+from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, Size, observe, read_script, settings_of, sh
+from nornir_stack.tasks.keys.door import add_known_host, generate_host_key
+from nornir_stack.tasks.system.door import product_notes
 from nornir_stack.tasks.vm import hotplug
 from nornir_stack.tasks.vm.disks import volumes
 from nornir_stack.tasks.vm.disks.boot_loader import build_boot_loader, replace_fixed_kernel

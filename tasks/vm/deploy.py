@@ -6,10 +6,11 @@ from nornir.core.task import Task
 
 from nornir_stack import Duration, LibvirtClient, Node, Result, Run, Selector, Survey, bind, chain, role, settings_of
 from nornir_stack.tasks.storage.door import nfs_exports, volume_groups
-from nornir_stack.tasks.system.door import boot_seconds, ssh_check
+from nornir_stack.tasks.system.door import boot_seconds
 from nornir_stack.tasks.vm.create import create
 from nornir_stack.tasks.vm.guest.new_nics import configure_new_nics
 from nornir_stack.tasks.vm.guest.ovs_bridges import ovs_bridges
+from nornir_stack.tasks.vm.guest.ssh_check import ssh_check
 from nornir_stack.tasks.vm.hypervisor.install import libvirt
 from nornir_stack.tasks.vm.images import image
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState

@@ -21,6 +21,7 @@ from nornir_stack import (
     apply_with_rollback,
     command,
     interrupts_host,
+    observe,
     read_script,
     refuse,
     role,
@@ -31,15 +32,17 @@ from nornir_stack.inventory import Network as PlannedNetwork
 from nornir_stack.inventory import declared_by, networks_of
 from nornir_stack.settings import join_path
 from nornir_stack.tasks.networking.door import (
+    PRIVATE_RANGES,
     NetworkSettings,
     NetworkState,
     UplinkSettings,
     check_network_settings,
     configure_links,
+    has_nft_tables,
+    nft_reload_drop_in,
     read_network,
     static_routes,
 )
-from nornir_stack.tasks.system.door import PRIVATE_RANGES, has_nft_tables, nft_reload_drop_in, observe
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.tasks.vm.libvirt_xml.network import bridge_of, has_own_bridge
 from nornir_stack.tasks.vm.networks import check_management_path, list_bridge_ports

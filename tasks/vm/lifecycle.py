@@ -24,13 +24,13 @@ from nornir_stack import (
     Node,
     RefusedError,
     Result,
+    observe,
     parses_arguments,
     read_script,
     role,
     settings_of,
     sh,
 )
-from nornir_stack.tasks.system.door import observe
 from nornir_stack.tasks.vm.disks.volumes import backing_files, map_volumes
 from nornir_stack.tasks.vm.guest.naming import volume_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml

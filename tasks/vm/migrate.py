@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Duration, LibvirtClient, Node, RefusedError, Result, Run, bind, chain, hosts
-from nornir_stack.tasks.system.door import ssh_check
+from nornir_stack.tasks.vm.guest.ssh_check import ssh_check
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths
 from nornir_stack.tasks.vm.lifecycle import (
     check_disks_not_open,

@@ -6,8 +6,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Survey, UsageError, parses_arguments
-from nornir_stack.tasks.system.door import probe_http
+from nornir_stack import Node, Result, Survey, UsageError, parses_arguments, probe_http
 from nornir_stack.tasks.web.settings import TRIES
 
 _APACHE = ("127.0.0.1", 80)

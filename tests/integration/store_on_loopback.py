@@ -27,13 +27,13 @@ from nornir_stack.tasks.galera.backups.catalog import parse_store
 from nornir_stack.tasks.galera.backups.integrity import CHECK_IN_BUCKET, remove_damaged
 from nornir_stack.tasks.galera.comparison.compare import Comparison
 from nornir_stack.tasks.galera.door import GALERA_BACKUP_FOLDER
+from nornir_stack.tasks.keys.master_secret import RECORD, derive, next_secret
 from nornir_stack.tasks.site.backups.catalog import DATABASES, Manifest
 from nornir_stack.tasks.site.backups.disks import remove_snapshots, snapshot_disks
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, fetch_databases, remove_work_folder, save_files
 from nornir_stack.tasks.site.backups.store import SSH_CONFIG
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
 from nornir_stack.tasks.storage.door import LABEL_TIME, BackupBucket, keep_versions
-from nornir_stack.tasks.system.keys.master_secret import RECORD, derive, next_secret
 from nornir_stack.tasks.system.software.packages import packages
 from tests.integration import backup_lab
 from tests.integration.cloud_lab import well

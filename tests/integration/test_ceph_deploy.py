@@ -14,7 +14,7 @@ import pytest
 from nornir_stack import Secret
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.lab.spec import CLOUD_PACKAGES, MIRRORED_PACKAGES
-from nornir_stack.tasks.system.keys.master_secret import next_secret
+from nornir_stack.tasks.keys.master_secret import next_secret
 from tests.integration.cloud_lab import enter
 from tests.integration.cluster_lab import measured
 from tests.integration.pages import run_command, write_inventory

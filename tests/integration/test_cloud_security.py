@@ -15,8 +15,8 @@ import pytest
 
 from nornir_stack import Chain, Stage, hosts
 from nornir_stack.tasks import maintenance, neutron, nova, openstack, site
+from nornir_stack.tasks.keys import certificate_authority as authority
 from nornir_stack.tasks.openstack.proxies.https import https_site
-from nornir_stack.tasks.system.keys import certificate_authority as authority
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.tenant_cloud import Cloud, can_log_in, capture, deploy_cloud, password, wait_for_answer

@@ -10,7 +10,7 @@ import pytest
 from nornir_stack import Secret
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.enable_tls import enable_tls
-from nornir_stack.tasks.system.keys import certificate_authority as authority
+from nornir_stack.tasks.keys import certificate_authority as authority
 from tests.integration.bank import TABLES
 from tests.integration.cluster_lab import DATADIR, DB, inside
 from tests.integration.life import Life, well

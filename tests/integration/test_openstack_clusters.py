@@ -10,13 +10,13 @@ from nornir_stack import Chain, Secret, Stage, chain
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import galera
 from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
+from nornir_stack.tasks.keys.master_secret import next_secret
 from nornir_stack.tasks.openstack.hosts.turns import restart_stale_members
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.rabbitmq.authority import replace_authority
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq
 from nornir_stack.tasks.openstack.security.certificates import ERLANG_CERTIFICATE
 from nornir_stack.tasks.openstack.topology import CONTROLLER
-from nornir_stack.tasks.system.keys.master_secret import next_secret
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_site import MASTER, SETTINGS
 from tests.integration.conftest import nornir

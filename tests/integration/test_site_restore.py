@@ -15,10 +15,10 @@ import pytest
 
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import maintenance, octavia, site, swift
+from nornir_stack.tasks.keys.master_secret import RECORD
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.site.backups.disks import save_disks
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP
-from nornir_stack.tasks.system.keys.master_secret import RECORD
 from scripts.demo_cloud import ask_instance
 from tests.integration.backup_lab import S3_KEY, start_s3_server
 from tests.integration.cloud_lab import ADMIN, address, enter, well

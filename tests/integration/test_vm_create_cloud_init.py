@@ -7,7 +7,7 @@ from ipaddress import ip_interface
 from typing import TYPE_CHECKING
 
 from nornir_stack.lab.keys import create_key_pair
-from nornir_stack.tasks.system.keys.known_hosts import generate_host_key
+from nornir_stack.tasks.keys.known_hosts import generate_host_key
 from nornir_stack.tasks.vm.guest.seed_disk import GuestIdentity, GuestNic, nocloud
 
 if TYPE_CHECKING:

@@ -56,9 +56,9 @@ dangerous:
   tasks/system/hostnames.py:
     danger: Replaces the name of a host, and lines of /etc/hosts.
     tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_hostnames.py]
-  tasks/system/keys/known_hosts.py:
+  tasks/keys/known_hosts.py:
     danger: Decides which host keys this machine trusts.
-    tests: [tests/unit/system/test_files_guards.py, tests/unit/system/test_known_hosts.py]
+    tests: [tests/unit/system/test_files_guards.py, tests/unit/keys/test_known_hosts.py]
   tasks/system/software/packages.py:
     danger: Removes packages, and releases held ones.
     tests: [tests/unit/system/test_packages_guards.py, tests/unit/system/test_packages.py, tests/unit/system/test_units.py]
@@ -93,10 +93,10 @@ dangerous:
   tasks/storage/backups/transient_unit.py:
     danger: Kills the earlier run of a unit, and deletes its directory.
     tests: [tests/unit/system/test_transfer.py]
-  tasks/system/keys/certificate_authority.py:
+  tasks/keys/certificate_authority.py:
     danger: Replaces the certificates with which members and clients connect.
     tests:
-      - tests/unit/system/test_authority.py
+      - tests/unit/keys/test_authority.py
       - tests/unit/galera/test_certificates.py
       - tests/unit/openstack/proxies/test_https.py
   tasks/system/files/line_and_block.py:
@@ -104,10 +104,9 @@ dangerous:
     tests: [tests/unit/file_tasks/test_text_files.py]
 harmless:
   tasks/system/clock.py: Only installs chrony, and adds time servers to it.
-  tasks/system/systemd/broken_units.py: Only lets frozen services continue.
-  tasks/system/files/own_files.py: Only passes a text to `node.write_file`, which has the guards.
+  tasks/openstack/status/broken_units.py: Only lets frozen services continue.
   tasks/system/people/former_users.py: Only adds a line to its own record, and gives the home of a removed user to root.
-  tasks/system/keys/derived_ssh_keys.py: Only writes a key that is derived from a secret.
+  tasks/keys/derived_ssh_keys.py: Only writes a key that is derived from a secret.
   tasks/system/software/package_file.py: Only passes a transaction to the code of `system.packages`, which has the guards.
   tasks/system/metrics/textfile.py: Only writes its own file of metrics.
   tasks/system/software/automatic_updates.py: Only writes its own files, and adds names to the excludes of dnf.

@@ -19,9 +19,10 @@ ORDER = """
     cli  importers
 
     tasks  tasks.site  tasks.web  tasks.maintenance  tasks.monitoring  tasks.openstack  tasks.ceph  tasks.galera
-    tasks.loadbalancer  tasks.vm  tasks.networking  tasks.storage  tasks.system
+    tasks.loadbalancer  tasks.vm  tasks.networking  tasks.storage  tasks.system  tasks.keys
 
     testing  scheduler  notifications  lab  inventory  chains  execution  reports  file_tasks  rollback.apply
+    present_state  http_probe
     connections.libvirt  connections.mongodb  connections.mysql  connections.netmiko  connections.openstack
     connections.port_probe  connections.tempest  connections.client
     node  arguments  results  rollback  connections  changes  remote_files  settings  validation  selection  commands

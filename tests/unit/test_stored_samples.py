@@ -19,6 +19,7 @@ from nornir_stack.execution.history import read_events
 from nornir_stack.notifications.incident_files import open_incidents
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.scheduler.systemd_and_cron import owner
+from nornir_stack.tasks.keys.master_secret import derive_lasting
 from nornir_stack.tasks.maintenance.archives.status import _INSPECT
 from nornir_stack.tasks.maintenance.health.trends import parse_samples
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, read_note
@@ -31,7 +32,6 @@ from nornir_stack.tasks.openstack.security.secret_record import require_same_sec
 from nornir_stack.tasks.site.backups.catalog import parse_backups, parse_manifest
 from nornir_stack.tasks.site.backups.host_state import parse_restore_marker
 from nornir_stack.tasks.storage.backups.last_backup import parse_record as parse_last_backup
-from nornir_stack.tasks.system.keys.master_secret import derive_lasting
 from nornir_stack.tasks.vm.libvirt_xml.domain import host_key_of
 from tests import ROOT
 from tests.unit.fleets import fleet

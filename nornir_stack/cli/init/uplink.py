@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
 from nornir_stack.errors import UsageError
-from nornir_stack.tasks.system.firewalls.deny_tables import PRIVATE_RANGES
+from nornir_stack.tasks.networking.deny_tables import PRIVATE_RANGES
 from nornir_stack.value_parsers import parse_network
 lazy from nornir_stack.importers.machine import Machine
 

@@ -5,7 +5,7 @@ from typing import Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, Result, Run, Survey, chain, hosts, sh
+from nornir_stack import Check, Node, Result, Run, Survey, chain, hosts, sh, succeeds, write_own_file
 from nornir_stack.tasks.ceph.cluster.monitors import (
     ADMIN_CAPS,
     HAVE_QUORUM,
@@ -24,7 +24,7 @@ from nornir_stack.tasks.ceph.health.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND, keyring_path
 from nornir_stack.tasks.ceph.users.identity import derive_first_key, derive_key, format_keyring
-from nornir_stack.tasks.system.door import read_secret_file, succeeds, write_own_file
+from nornir_stack.tasks.keys.door import read_secret_file
 
 _ANSWERS = 'timeout 20 ceph daemon "/run/ceph/ceph-mon.$1.asok" version'
 

@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
-from nornir_stack.tasks.system.door import short_name
+from nornir_stack.text import short_name
 
 _FRESH_STATISTICS = read_script("fresh_statistics.sh")
 _STATISTICS_SECONDS = 120.0

@@ -4,13 +4,27 @@ import json
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Cluster, MemberState, Node, Result, Secret, Survey, read_script, settings_of, sh
+from nornir_stack import (
+    Check,
+    Cluster,
+    MemberState,
+    Node,
+    Result,
+    Secret,
+    Survey,
+    has_file,
+    observe,
+    read_script,
+    settings_of,
+    sh,
+    write_own_file,
+)
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks import system
 from nornir_stack.tasks.ceph.settings import CEPH, PORTS, Ceph, ceph_hosts
 from nornir_stack.tasks.ceph.users.clients import CONFIG, ceph_user, write_config, write_keyring
 from nornir_stack.tasks.ceph.users.identity import derive_uuid, format_keyring
-from nornir_stack.tasks.system.door import has_file, is_stale, observe, write_drop_in, write_own_file
+from nornir_stack.tasks.system.door import is_stale, write_drop_in
 
 _PACKAGES = ("ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd")
 _READ = read_script("read_monitor.sh")

@@ -5,13 +5,13 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Size, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, Size, observe, read_script, settings_of, sh
 from nornir_stack.tasks import system
 from nornir_stack.tasks.ceph.cluster.options import set_options
 from nornir_stack.tasks.ceph.osds.plan import FILE, HostStorage, Osd
 from nornir_stack.tasks.ceph.settings import Ceph
 from nornir_stack.tasks.ceph.users.clients import require_own_config
-from nornir_stack.tasks.system.door import WIPE_DISK_SCRIPT, observe, read_disk, read_facts
+from nornir_stack.tasks.system.door import WIPE_DISK_SCRIPT, read_disk, read_facts
 
 _READ = read_script("read_osds.sh")
 _CREATE = read_script("create_osd.sh")

@@ -5,11 +5,10 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, sh
+from nornir_stack import Node, RefusedError, read_text, sh, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.ceph.settings import ceph_hosts
 from nornir_stack.tasks.ceph.users.identity import derive_user, derive_uuid, format_keyring
-from nornir_stack.tasks.system.door import read_text, write_own_file
 
 CONFIG = "/etc/ceph/ceph.conf"
 CEPH_COMMAND = ("ceph", "--connect-timeout=20")  # without it, the command waits five minutes for a monitor

@@ -12,7 +12,7 @@ from nornir.core.inventory import Inventory
 
 from nornir_stack import Secret
 from nornir_stack.tasks.ceph.settings import ceph_hosts
-from nornir_stack.tasks.system.door import derive_from_secret, derive_lasting, has_changed_secret
+from nornir_stack.tasks.keys.door import derive_from_secret, derive_lasting, has_changed_secret
 
 # The type AES, a time of creation in seconds and nanoseconds, and the length of the key (Ceph's src/auth/Crypto.h, CryptoKey).
 _KEY_HEADER = struct.pack("<HIIH", 1, 1, 0, 16)

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, sh
+from nornir_stack import Node, RefusedError, Result, find_text, observe, read_script, sh, write_own_file
 from nornir_stack.tasks.galera.backups.fetch import remove_staging, staging_folder
 from nornir_stack.tasks.galera.backups.history import merge_tracks
 from nornir_stack.tasks.galera.backups.markers import PLACED, STAGED, UNFINISHED_RESTORE, RestoreMarker, parse_marker
@@ -24,7 +24,6 @@ from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_se
 from nornir_stack.tasks.galera.member.service import stop_service
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.system.door import find_text, observe, write_own_file
 
 _SWAP = read_script("swap_datadir.sh")
 _IN_PROGRESS = "restore_in_progress"  # in the data directory, so that it goes if an SST replaces the restored data

@@ -8,8 +8,7 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
-from nornir_stack import DatabaseError, MySqlClient, Node
-from nornir_stack.tasks.system.door import read_rows
+from nornir_stack import DatabaseError, MySqlClient, Node, read_rows
 
 type Groups = tuple[tuple[str, ...], ...]
 """The members, grouped by equal values. The largest group is first."""

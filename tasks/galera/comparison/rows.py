@@ -5,11 +5,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from nornir_stack import MySqlClient
+from nornir_stack import MySqlClient, read_rows
 from nornir_stack.tasks.galera.comparison.definitions import is_user_database
 from nornir_stack.tasks.galera.comparison.readings import Groups, Servers
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
-from nornir_stack.tasks.system.door import read_rows
 
 # A schema change or a backup has to wait for the statement that reads a chunk. With this size it takes a fraction of a second.
 _CHUNK_ROWS, _CHUNK_BYTES = 10_000, 8 << 20

@@ -11,12 +11,12 @@ from ipaddress import IPv4Address
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result
+from nornir_stack import Node, RefusedError, Result, find_text, has_file, observe, write_own_file
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.planning.given_up import merge_exclusions
 from nornir_stack.tasks.galera.planning.member import Exclusion
-from nornir_stack.tasks.system.door import find_text, has_file, observe, write_own_file, write_unit_file
+from nornir_stack.tasks.system.door import write_unit_file
 
 RECORD = "/var/lib/nornir-stack/galera-given-up.json"  # also in probe.sh
 UNIT = "nornir-stack-galera-given-up.service"

@@ -13,6 +13,7 @@ from nornir_stack import (
     RefusedError,
     Result,
     TimedOutError,
+    observe,
     parses_arguments,
     read_script,
     settings_of,
@@ -27,7 +28,6 @@ from nornir_stack.tasks.galera.member.time_limits import ANSWER_SECONDS
 from nornir_stack.tasks.galera.member.vendors import Product, product_on
 from nornir_stack.tasks.galera.planning.member import DONOR, ZERO_UUID, Member, Position, with_recovered_position
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.system.door import observe
 
 _VARIABLES = (
     "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'datadir', 'innodb_flush_log_at_trx_commit', 'wsrep_on', "

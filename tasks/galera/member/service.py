@@ -3,7 +3,19 @@
 import time
 from dataclasses import replace
 
-from nornir_stack import Command, CommandError, Node, Output, Result, command, read_script, settings_of, sh, show_transfer
+from nornir_stack import (
+    Command,
+    CommandError,
+    Node,
+    Output,
+    Result,
+    command,
+    observe,
+    read_script,
+    settings_of,
+    sh,
+    show_transfer,
+)
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG, SCRIPT
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
@@ -17,7 +29,6 @@ from nornir_stack.tasks.galera.member.time_limits import (
 )
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.system.door import observe
 
 NO_PROGRESS = 124  # exit code of run_while_progressing.sh
 _CHECK_SECONDS = 30.0

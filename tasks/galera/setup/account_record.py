@@ -6,7 +6,7 @@ MariaDB has no comments on accounts. A table is replicated with the accounts, an
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from nornir_stack import MySqlClient
+from nornir_stack import MySqlClient, read_rows
 from nornir_stack.tasks.galera.settings import User
 from nornir_stack.tasks.galera.setup.grants import read_grants
 from nornir_stack.tasks.galera.setup.own_tables import SCHEMA, create_table, read_table
@@ -19,7 +19,6 @@ from nornir_stack.tasks.galera.setup.privileges import (
     split_privileges,
     unquote,
 )
-from nornir_stack.tasks.system.door import read_rows
 
 Account = tuple[str, str]
 Privileges = frozenset[tuple[str, str]]

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Secret, refuse
+from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Secret, read_rows, refuse
 from nornir_stack.secret import require_no_doubt
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.vendors import Accounts
@@ -19,7 +19,6 @@ from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blo
 from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, read_table, require_known_format
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash, password_hash
 from nornir_stack.tasks.galera.setup.privileges import split_privileges, undeclared_grants
-from nornir_stack.tasks.system.door import read_rows
 
 PROBE_SCHEMA = SCHEMA
 _WITH_OPTION = " WITH GRANT OPTION"

@@ -10,16 +10,15 @@ from pathlib import PurePosixPath
 
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, Result, Run, Secret, Stage, Survey, bind, chain, hosts, settings_of
+from nornir_stack import MySqlClient, Node, Result, Run, Secret, Stage, Survey, bind, chain, hosts, read_rows, settings_of
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.steps.checks import members_except
-from nornir_stack.tasks.system.door import (
+from nornir_stack.tasks.keys.door import (
     is_valid_certificate,
     new_authority,
     read_recent_file,
-    read_rows,
     read_secret_file,
     write_host_certificate,
 )

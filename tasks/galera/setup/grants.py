@@ -3,7 +3,7 @@
 import re
 from collections.abc import Sequence
 
-from nornir_stack import DatabaseError, MySqlClient
+from nornir_stack import DatabaseError, MySqlClient, read_rows
 from nornir_stack.tasks.galera.setup.privileges import (
     ALL,
     OPTION,
@@ -15,7 +15,6 @@ from nornir_stack.tasks.galera.setup.privileges import (
     split_privileges,
     unquote,
 )
-from nornir_stack.tasks.system.door import read_rows
 
 _WITH_OPTION = f" WITH {OPTION}"
 _NO_ACCOUNT = 1141  # ER_NONEXISTING_GRANT

@@ -5,7 +5,7 @@ from pathlib import PurePosixPath
 
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Result, refuse, role, settings_of, sh
+from nornir_stack import MySqlClient, Node, RefusedError, Result, observe, read_rows, refuse, role, settings_of, sh
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.member.declared import has_one_vote, member_addresses
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.setup.refused_options import option_warnings
 from nornir_stack.tasks.galera.setup.releases import version_blockers
 from nornir_stack.tasks.galera.setup.repository import configure_repository, install_without_server_upgrade
 from nornir_stack.tasks.galera.setup.view_check import install_view_check
-from nornir_stack.tasks.system.door import list_running, observe, read_rows
+from nornir_stack.tasks.system.door import list_running
 
 # A new host does not have the program.
 _READ_CONFIG = 'command -v my_print_defaults >/dev/null || exit 0; my_print_defaults --defaults-file=/dev/stdin "$@"'

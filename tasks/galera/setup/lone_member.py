@@ -7,11 +7,11 @@ ours: it bootstraps only with `safe_to_bootstrap: 1` in grastate.dat, and a memb
 
 from nornir.core.task import Task
 
-from nornir_stack import Node
+from nornir_stack import Node, write_own_file
 from nornir_stack.tasks.galera.member.declared import has_one_vote
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
-from nornir_stack.tasks.system.door import write_drop_in, write_own_file
+from nornir_stack.tasks.system.door import write_drop_in
 
 _HEADER = "# Written by nornir_stack (galera.deploy)"
 _FLAG = f"{_HEADER}, while this member is the whole cluster.\n_WSREP_NEW_CLUSTER=--wsrep-new-cluster\n"

@@ -2,9 +2,8 @@
 
 import re
 
-from nornir_stack import DatabaseError, MySqlClient
+from nornir_stack import DatabaseError, MySqlClient, read_rows
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.system.door import read_rows
 
 SCHEMA = "nornir_stack"
 NO_TABLE = (1146, 1049)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR

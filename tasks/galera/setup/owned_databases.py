@@ -2,11 +2,10 @@
 
 from collections.abc import Mapping
 
-from nornir_stack import MySqlClient, Secret, refuse
+from nornir_stack import MySqlClient, Secret, read_rows, refuse
 from nornir_stack.tasks.galera.setup.accounts import quote_identifier
 from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blockers, sync_grants
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
-from nornir_stack.tasks.system.door import read_rows
 
 
 def create_owned_databases(sql: MySqlClient, owners: Mapping[str, str], passwords: Mapping[str, Secret]) -> None:

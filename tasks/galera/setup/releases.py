@@ -4,11 +4,11 @@ import re
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result
+from nornir_stack import Node, Result, observe
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member
 from nornir_stack.tasks.galera.planning.compatibility import format_release, parse_version
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.system.door import observe, product_notes, read_facts
+from nornir_stack.tasks.system.door import product_notes, read_facts
 
 # The releases in these systems' own repositories. A new host may not have package lists yet.
 _PACKAGED = {

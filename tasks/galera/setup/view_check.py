@@ -2,9 +2,9 @@
 
 from shlex import quote
 
-from nornir_stack import Node, read_script
+from nornir_stack import Node, read_script, write_own_file
 from nornir_stack.tasks.galera.member.observe import get_member_settings
-from nornir_stack.tasks.system.door import write_drop_in, write_own_file
+from nornir_stack.tasks.system.door import write_drop_in
 
 SCRIPT = "/usr/local/sbin/galera-check-view"
 _HEADER = "# Written by nornir_stack (galera.deploy)."

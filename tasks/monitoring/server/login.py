@@ -6,9 +6,9 @@ from base64 import b64encode
 
 lazy import bcrypt
 
-from nornir_stack import Node, RefusedError, Secret
+from nornir_stack import Node, RefusedError, Secret, find_text, write_own_file
+from nornir_stack.tasks.keys.door import read_secret_file
 from nornir_stack.tasks.monitoring.settings import FOLDER
-from nornir_stack.tasks.system.door import find_text, read_secret_file, write_own_file
 
 USER = "admin"
 PASSWORD_FILE = f"{FOLDER}/password"

@@ -3,9 +3,8 @@
 import re
 from http import HTTPStatus
 
-from nornir_stack import Node
+from nornir_stack import Node, probe_http
 from nornir_stack.tasks.monitoring.server.login import login_header
-from nornir_stack.tasks.system.door import probe_http
 
 
 def read_page(node: Node, port: int, path: str) -> str | None:

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, UsageError, parses_arguments, read_script, sh
+from nornir_stack import Node, RefusedError, Result, UsageError, has_file, parses_arguments, read_script, sh, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.networking.devices.interface_names import name_file
-from nornir_stack.tasks.system.door import UNIT_FOLDER, get_family, has_file, write_own_file
+from nornir_stack.tasks.system.door import UNIT_FOLDER, get_family
 from nornir_stack.text import parse_pairs
 from nornir_stack.value_parsers import is_device_name
 

@@ -8,8 +8,7 @@ from functools import partial
 from typing import Any
 from urllib.parse import urlsplit
 
-from nornir_stack import Node, UsageError
-from nornir_stack.tasks.system.door import probe_http
+from nornir_stack import Node, UsageError, probe_http
 from nornir_stack.text import url_host
 
 _PORTS = {"http": 80, "https": 443}

@@ -11,11 +11,11 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, find_open_ports, settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.loadbalancer.door import LoadBalancer
-from nornir_stack.tasks.networking.door import UplinkSettings
+from nornir_stack.tasks.networking.door import PRIVATE_RANGES, UplinkSettings
 from nornir_stack.tasks.openstack.audit.listeners import HostListeners
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.firewall.ports import Address, host_ports, own_addresses, parse_address
-from nornir_stack.tasks.system.door import PRIVATE_RANGES, Finding
+from nornir_stack.tasks.system.door import Finding
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, HypervisorSettings, VmSettings
 from nornir_stack.value_parsers import IPV4, AnyNetwork
 

@@ -7,9 +7,8 @@ from dataclasses import dataclass, field
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result
+from nornir_stack import Node, Result, observe
 from nornir_stack.tasks.openstack.backups.resources import POOLS
-from nornir_stack.tasks.system.door import observe
 
 _LIST_SECONDS = 900.0
 

@@ -5,10 +5,9 @@ from xml.etree import ElementTree as ET
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Secret, read_script, sh
+from nornir_stack import Node, Result, Secret, has_file, observe, read_script, sh, succeeds
 from nornir_stack.tasks.openstack.ceph.users import current_user, libvirt_secret
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.system.door import has_file, observe, succeeds
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 
 _SECRETS = "/etc/libvirt/secrets"

@@ -4,9 +4,8 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Run, Selector, read_script, sh
+from nornir_stack import Node, Result, Run, Selector, is_active, read_script, read_text, sh
 from nornir_stack.tasks import system
-from nornir_stack.tasks.system.door import is_active, read_text
 from nornir_stack.text import join_words, parse_pairs
 
 NAME_FILE = "/etc/iscsi/initiatorname.iscsi"

@@ -5,7 +5,7 @@ from typing import Any, Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Survey, settings_of
+from nornir_stack import Node, RefusedError, Result, Survey, observe, settings_of, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.api.lookups import read_cloud
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
@@ -15,7 +15,6 @@ from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.settings import CinderSettings
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
-from nornir_stack.tasks.system.door import observe, write_own_file
 
 ServiceState = Literal["up", "down", "starting"]
 CinderServices = tuple[tuple[str, str, ServiceState], ...]  # host, program and state

@@ -14,11 +14,14 @@ from nornir_stack import (
     Selector,
     Stage,
     bind,
+    find_text,
     parses_arguments,
     read_script,
+    read_text,
     refuse,
     settings_of,
     sh,
+    write_own_file,
 )
 from nornir_stack.remote_files.ini import get_values, syntax_problems
 from nornir_stack.settings import raw_settings
@@ -27,7 +30,7 @@ from nornir_stack.tasks.openstack.config.settings import ConfigSettings, Section
 from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.services.registry import RunningUnit, all_units, dialect_of, units_reading, units_to_restart
 from nornir_stack.tasks.openstack.settings import Plain
-from nornir_stack.tasks.system.door import find_text, get_family, read_text, restart_unit, write_own_file
+from nornir_stack.tasks.system.door import get_family, restart_unit
 from nornir_stack.text import parse_pairs
 
 READ_TIMES = read_script("read_file_and_unit_times.sh")

@@ -1,10 +1,9 @@
 """Options for which the choice of an operator wins over ours."""
 
-from nornir_stack import Node
+from nornir_stack import Node, read_text
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.service import Files
-from nornir_stack.tasks.system.door import read_text
 
 
 def with_defaults(node: Node, configuration: Files, defaults: Files) -> Files:

@@ -1,13 +1,12 @@
 """Keep the name under which the services of a host report to the cloud."""
 
-from nornir_stack import Node
+from nornir_stack import Node, observe, read_text
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.cinder import CINDER_CONF
 from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.neutron import NEUTRON_CONF
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.services.service import Files
-from nornir_stack.tasks.system.door import observe, read_text
 
 
 def with_host_name(node: Node, configuration: Files) -> Files:

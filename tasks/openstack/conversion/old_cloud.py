@@ -7,10 +7,10 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, read_script, sh
+from nornir_stack.tasks.keys.door import SECRET_RECORD as RECORD
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.topology import CONTROLLER
-from nornir_stack.tasks.system.door import SECRET_RECORD as RECORD
 
 SAVE = "/var/lib/nornir-stack/conversion"  # exists from the start of a conversion until its end, or until it has gone back
 MARIADB_CONF = "/etc/mysql/mariadb.conf.d/90-openstack.cnf"

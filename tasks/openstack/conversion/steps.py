@@ -10,12 +10,12 @@ from nornir_stack.tasks.galera.door import (
     write_galera_certificates,
     write_galera_config,
 )
+from nornir_stack.tasks.keys.door import new_authority
 from nornir_stack.tasks.openstack.conversion.old_cloud import MARIADB_CONF, SAVE
 from nornir_stack.tasks.openstack.conversion.proposal import DATADIR
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import bootstrap_ovn, write_member_certificates
 from nornir_stack.tasks.openstack.proxies.https import SITE, read_site_names
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
-from nornir_stack.tasks.system.door import new_authority
 
 _STOP = 'systemctl list-units --all --state=loaded --plain --no-legend "$@" | cut -d " " -f 1 | xargs -r systemctl stop'
 _ACT_ON_SAVED = read_script("act_on_saved_units.sh")

@@ -22,7 +22,7 @@ from nornir_stack.settings import (
     Text,
     matching,
 )
-from nornir_stack.tasks.system.door import PublicKey as AuthorizedKey
+from nornir_stack.tasks.keys.door import PublicKey as AuthorizedKey
 from nornir_stack.text import did_you_mean, join_words
 
 Sha256 = Annotated[str, matching(r"[0-9a-f]{64}", "a checksum as sha256sum prints it: 64 hexadecimal digits")]

@@ -2,11 +2,10 @@
 
 from collections.abc import Collection
 
-from nornir_stack import Node, RefusedError
+from nornir_stack import Node, RefusedError, is_active, observe, read_text
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_HOST, OVS_AGENT, SWITCH_AGENT
 from nornir_stack.tasks.openstack.topology import is_own_cloud
-from nornir_stack.tasks.system.door import is_active, observe, read_text
 
 
 def require_server_driver(node: Node, declared: str) -> None:

@@ -17,13 +17,17 @@ from nornir_stack import (
     apply_with_rollback,
     chain,
     command,
+    find_text,
+    has_file,
     hosts,
+    observe,
     read_script,
     settings_of,
     sh,
 )
 from nornir_stack.tasks import system
 from nornir_stack.tasks.loadbalancer.door import LoadBalancer
+from nornir_stack.tasks.networking.door import has_nft_tables, nft_reload_drop_in
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS
 from nornir_stack.tasks.openstack.existing.shape import check_shape
 from nornir_stack.tasks.openstack.firewall.ports import (
@@ -44,7 +48,6 @@ from nornir_stack.tasks.openstack.firewall.rules import TABLE, render_rules
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.settings import FIREWALL_ROLLBACK_SECONDS, OpenStackSettings
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, CONTROLLER, NETWORK, get_topology, is_own_cloud
-from nornir_stack.tasks.system.door import find_text, has_file, has_nft_tables, nft_reload_drop_in, observe
 
 RULES = "/etc/nornir-stack/ports.nft"
 _UNKNOWN_RULES = "Its rules may admit the new addresses. Run openstack.deploy_firewall when it answers."

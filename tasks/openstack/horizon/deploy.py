@@ -4,14 +4,13 @@ import json
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Secret
+from nornir_stack import Node, Secret, has_file, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.horizon.sessions import SESSIONS, share_sessions
 from nornir_stack.tasks.openstack.horizon.settings import MAX_UPLOAD_BYTES
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
-from nornir_stack.tasks.system.door import has_file, write_own_file
 
 _APACHE = "/etc/apache2"
 _DEFAULT_SITE = f"{_APACHE}/sites-enabled/default-ssl.conf"

@@ -2,10 +2,9 @@
 
 import json
 
-from nornir_stack import Node
+from nornir_stack import Node, has_file, read_text, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.services.common_options import CACHE_RETRY_SECONDS
-from nornir_stack.tasks.system.door import has_file, read_text, write_own_file
 
 _FOLDER = "/etc/openstack-dashboard/local_settings.d"
 SESSIONS = f"{_FOLDER}/_0101_nornir_stack_sessions.py"

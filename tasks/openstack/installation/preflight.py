@@ -7,6 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Selector, bind, hosts, join_words, settings_of
 from nornir_stack.inventory import networks_of
+from nornir_stack.tasks.keys.door import SECRET_RECORD, require_strong_secret
 from nornir_stack.tasks.loadbalancer.door import require_vrrp_secrets
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct_initiators
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings, skipped_cloud_blockers
@@ -16,7 +17,6 @@ from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, SUITE
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, Topology, get_topology
-from nornir_stack.tasks.system.door import SECRET_RECORD, require_strong_secret
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, HypervisorSettings, VmSettings, machine_of, tied_network_blockers
 
 

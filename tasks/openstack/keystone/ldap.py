@@ -21,7 +21,11 @@ from nornir_stack import (
     UsageError,
     bind,
     chain,
+    has_file,
     parses_arguments,
+    read_text,
+    succeeds,
+    write_own_file,
 )
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks import system
@@ -35,7 +39,6 @@ from nornir_stack.tasks.openstack.keystone.login_form import ask_for_domain
 from nornir_stack.tasks.openstack.keystone.settings import LDAP_CACHE_SECONDS, KeystoneSettings, LdapDomain, TestUser
 from nornir_stack.tasks.openstack.settings import Value
 from nornir_stack.tasks.openstack.topology import CONTROLLER
-from nornir_stack.tasks.system.door import has_file, read_text, succeeds, write_own_file
 from nornir_stack.text import did_you_mean
 
 KEYSTONE_CONF = "/etc/keystone/keystone.conf"

@@ -4,11 +4,11 @@ import json
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result
+from nornir_stack import Node, Result, has_file, observe, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
-from nornir_stack.tasks.system.door import get_family, has_file, observe, write_own_file
+from nornir_stack.tasks.system.door import get_family
 
 _CONFIG = "/etc/openstack-dashboard"
 _NAME = "_0102_nornir_stack_domains.py"

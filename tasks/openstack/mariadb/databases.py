@@ -10,12 +10,24 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 from nornir.core.task import Task
 
-from nornir_stack import ConnectError, MySqlClient, Node, RefusedError, Result, TimedOutError, read_script, sh
+from nornir_stack import (
+    ConnectError,
+    MySqlClient,
+    Node,
+    RefusedError,
+    Result,
+    TimedOutError,
+    find_text,
+    observe,
+    read_rows,
+    read_script,
+    sh,
+    write_own_file,
+)
 from nornir_stack.tasks.galera.door import create_owned_databases, quote_identifier
 from nornir_stack.tasks.openstack.services.service import Database, Service
 from nornir_stack.tasks.openstack.services.topology_values import DATABASE_AUTHORITY, database_user
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.door import find_text, observe, read_rows, write_own_file
 
 _TIMEOUT = 30
 _NO_TABLE, _NO_DATABASE, _DENIED = 1146, 1049, (1044, 1045)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR, ER_*_ACCESS_DENIED

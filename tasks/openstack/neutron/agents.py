@@ -7,7 +7,7 @@ from typing import Any
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Survey, settings_of, sh
+from nornir_stack import Node, Result, Survey, observe, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks import system
 from nornir_stack.tasks.networking.door import open_vswitch
@@ -34,7 +34,7 @@ from nornir_stack.tasks.openstack.topology import (
     controller_settings,
     get_topology,
 )
-from nornir_stack.tasks.system.door import observe, one_uptime_check
+from nornir_stack.tasks.system.door import one_uptime_check
 
 # The module may be loaded, built into the kernel, or loadable.
 _HAS_KERNEL_MODULE = "[ -d /sys/module/openvswitch ] || modprobe --quiet --dry-run openvswitch 2>/dev/null"

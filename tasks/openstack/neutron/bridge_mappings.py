@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, parses_arguments, settings_of
+from nornir_stack import Node, RefusedError, Result, find_text, has_file, parses_arguments, settings_of, succeeds
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.declared import require_as_declared, with_declared_text
@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, OVS_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import OVS_PLUGIN_INI
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.door import find_text, has_file, is_stale, restart_unit, succeeds
+from nornir_stack.tasks.system.door import is_stale, restart_unit
 
 AGENT_UNIT = "neutron-openvswitch-agent.service"
 AGENT_INI = AGENT_FILES[OVS_AGENT]

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, apply_with_rollback, command, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, apply_with_rollback, command, observe, read_script, settings_of, sh
 from nornir_stack.tasks import system
 from nornir_stack.tasks.networking.door import ovs_bridge
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.existing.network_driver import require_node_dr
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings, check_mappings
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.door import observe, write_unit_file
+from nornir_stack.tasks.system.door import write_unit_file
 from nornir_stack.text import parse_pairs
 
 _READ_DEVICE = read_script("read_provider_device.sh")

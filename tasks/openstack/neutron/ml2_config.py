@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result
+from nornir_stack import Node, RefusedError, Result, find_text
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.config.apply import edit_config
@@ -14,7 +14,6 @@ from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettin
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_WORKER
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.door import find_text
 
 # Other distributions than Debian have the last one.
 _SERVER_UNITS = (

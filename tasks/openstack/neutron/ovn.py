@@ -8,8 +8,9 @@ from collections.abc import Mapping, Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, sh
+from nornir_stack import Node, RefusedError, observe, sh, write_own_file
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.door import derive_authority, write_host_certificate
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.services.neutron import (
     OVN_CONTROLLER,
@@ -26,7 +27,6 @@ from nornir_stack.tasks.openstack.services.neutron import (
 )
 from nornir_stack.tasks.openstack.services.service import Section
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password, get_topology
-from nornir_stack.tasks.system.door import derive_authority, observe, write_host_certificate, write_own_file
 from nornir_stack.text import format_diff, parse_pairs
 
 AUTHORITY = f"{OVN_FOLDER}/ca.pem"

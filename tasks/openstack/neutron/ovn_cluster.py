@@ -12,8 +12,9 @@ from typing import Any
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, read_script, sh
+from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, observe, read_script, read_text, sh, write_own_file
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.door import derive_authority, write_host_certificate
 from nornir_stack.tasks.openstack.hosts.turns import MemberUnit, start_member
 from nornir_stack.tasks.openstack.neutron.ovn import (
     AUTHORITY,
@@ -34,7 +35,6 @@ from nornir_stack.tasks.openstack.services.neutron import (
     ovn_certificate,
 )
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password
-from nornir_stack.tasks.system.door import derive_authority, observe, read_text, write_host_certificate, write_own_file
 
 OVN_CLIENTS = ("neutron", "octavia")
 _CONTROLLER_AUTHORITY = f"{OVN_FOLDER}/controller-ca.pem"

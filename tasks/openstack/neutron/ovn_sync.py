@@ -2,11 +2,10 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, sh
+from nornir_stack import Node, RefusedError, has_file, is_active, observe, sh, write_own_file
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVN_CONTROLLER, OVN_METADATA_AGENT
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.door import has_file, is_active, observe, write_own_file
 from nornir_stack.text import shorten_list
 
 _UNFINISHED = "/var/lib/ovn/nornir-stack-rebuild"

@@ -7,7 +7,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError, parses_arguments
+from nornir_stack import Node, OpenStackClient, RefusedError, Result, UsageError, parses_arguments, read_text
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks import system
 from nornir_stack.tasks.networking.door import open_vswitch, ovs_bridge
@@ -22,7 +22,7 @@ from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, L3_AGENT
 from nornir_stack.tasks.openstack.services.old_releases import SINGLE_NETWORK_OPTIONS
 from nornir_stack.tasks.openstack.topology import controller_settings
-from nornir_stack.tasks.system.door import read_text, write_unit_file
+from nornir_stack.tasks.system.door import write_unit_file
 from nornir_stack.text import did_you_mean
 
 L3_INI = AGENT_FILES[L3_AGENT]

@@ -26,6 +26,7 @@ from nornir_stack import (
     refuse,
     sh,
 )
+from nornir_stack.tasks.keys.door import add_known_host
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.declared.nova_settings import BOOT_VOLUME, Instance, InstanceSettings, NovaSettings
 from nornir_stack.tasks.openstack.firewall.deploy import update_firewall
@@ -43,7 +44,8 @@ from nornir_stack.tasks.openstack.nova.instances.instance_plan import (
     plan_steps,
 )
 from nornir_stack.tasks.openstack.nova.instances.virtual_ip import allow_virtual_ip
-from nornir_stack.tasks.system.door import add_known_host, boot_seconds, ssh_check
+from nornir_stack.tasks.system.door import boot_seconds
+from nornir_stack.tasks.vm.door import ssh_check
 from nornir_stack.text import did_you_mean, format_duration, shorten_list
 
 _BOOT_SECONDS = 900.0

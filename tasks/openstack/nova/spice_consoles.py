@@ -16,10 +16,12 @@ from nornir_stack import (
     Run,
     Survey,
     chain,
+    has_file,
     hosts,
     parses_arguments,
 )
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.door import SECRET_RECORD
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.config.apply import apply_files
 from nornir_stack.tasks.openstack.config.declared import with_declared
@@ -36,14 +38,8 @@ from nornir_stack.tasks.openstack.nova.console.console_check import (
 from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.nova import console_options, proxy_tls
 from nornir_stack.tasks.openstack.services.topology_values import CONSOLE_PAGE, CONSOLE_PORT
-from nornir_stack.tasks.openstack.topology import (
-    COMPUTE,
-    CONTROLLER,
-    address_of,
-    get_topology,
-    has_library_certificate,
-)
-from nornir_stack.tasks.system.door import SECRET_RECORD, get_family, has_file
+from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, address_of, get_topology, has_library_certificate
+from nornir_stack.tasks.system.door import get_family
 
 _OK = 200
 _PROXY_TYPE_FILE = "/etc/default/nova-consoleproxy"

@@ -8,11 +8,10 @@ from typing import ClassVar
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Survey, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, Survey, observe, read_script, settings_of, sh
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.openstack.packstack.answers import format_answer_file, get_answers
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
-from nornir_stack.tasks.system.door import observe
 from nornir_stack.text import shorten_list
 
 UNIT = "nornir-stack-packstack"

@@ -6,9 +6,9 @@ from pathlib import Path
 from nornir.core.task import Task
 
 from nornir_stack import Node, NornirStackError
+from nornir_stack.tasks.keys.door import choose_authority_text
 from nornir_stack.tasks.openstack.security.certificates import cloud_authority
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.door import choose_authority_text
 
 _HEADER = "# Written by nornir_stack (openstack.deploy). Copy it for each user, and change the user and the project there.\n"
 

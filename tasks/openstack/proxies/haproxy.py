@@ -14,7 +14,7 @@ from pathlib import Path
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, read_script
+from nornir_stack import Node, read_script, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.loadbalancer.door import CLOUD_PROXY_PORT, VIRTUAL_IP_UNITS, check_haproxy_config
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
@@ -26,7 +26,7 @@ from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT, PROXIED_HTTPS_PORT, RABBITMQ_TLS_PORT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import Topology, address_of, get_topology
-from nornir_stack.tasks.system.door import render_own_file, write_drop_in, write_own_file, write_unit_file
+from nornir_stack.tasks.system.door import render_own_file, write_drop_in, write_unit_file
 
 PROXY_UNIT = "haproxy-openstack.service"
 # Debian's start scripts of all services read this file after they have set DAEMON_ARGS.

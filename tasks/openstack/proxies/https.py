@@ -14,8 +14,9 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 lazy from keystoneauth1.exceptions.connection import SSLError
 
-from nornir_stack import BoundTask, Node, RefusedError, Run, Secret, bind, chain, hosts
+from nornir_stack import BoundTask, Node, RefusedError, Run, Secret, bind, chain, hosts, write_own_file
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.door import certificate_names, read_secret_file, write_host_certificate
 from nornir_stack.tasks.openstack.api.lookups import read_cloud
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.horizon.deploy import block_default_site
@@ -28,13 +29,7 @@ from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.services.topology_values import CONSOLE_PATH, CONSOLE_PORT, PROXIED_HTTPS_PORT
 from nornir_stack.tasks.openstack.settings import HttpsCertificate
 from nornir_stack.tasks.openstack.topology import Topology, get_topology, local_topology
-from nornir_stack.tasks.system.door import (
-    certificate_names,
-    read_secret_file,
-    render_own_file,
-    write_host_certificate,
-    write_own_file,
-)
+from nornir_stack.tasks.system.door import render_own_file
 
 _LIBRARY_CERTIFICATE = "/etc/nornir-stack/https/server.pem"  # with its key
 # The first site in the order of Apache answers for all names that no other site has.

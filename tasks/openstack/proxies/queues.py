@@ -4,10 +4,10 @@ from pathlib import Path
 
 from nornir.core.inventory import Inventory
 
-from nornir_stack import Node, sh
+from nornir_stack import Node, sh, write_own_file
 from nornir_stack.tasks.openstack.firewall.ports import client_networks
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
-from nornir_stack.tasks.system.door import render_own_file, write_own_file
+from nornir_stack.tasks.system.door import render_own_file
 
 ADMIN_SOCKET = "/run/haproxy-openstack/admin.sock"
 SERVICE_ADDRESSES = "/etc/haproxy/openstack-services.acl"

@@ -6,19 +6,17 @@ follows removes the old CA, and restarts one member after the other.
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Run, hosts, read_script, sh
-from nornir_stack.tasks.openstack.security.certificates import ERLANG_AUTHORITY, ERLANG_CERTIFICATE, erlang_authority
-from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret
-from nornir_stack.tasks.system.door import (
+from nornir_stack import Node, Result, Run, hosts, read_script, read_text, sh, write_own_file
+from nornir_stack.tasks.keys.door import (
     choose_authority_text,
     has_changed_secret,
     is_valid_certificate,
     read_secret_file,
-    read_text,
-    short_name,
     sign_certificate,
-    write_own_file,
 )
+from nornir_stack.tasks.openstack.security.certificates import ERLANG_AUTHORITY, ERLANG_CERTIFICATE, erlang_authority
+from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret
+from nornir_stack.text import short_name
 
 _RELOAD = read_script("reload_certificates.sh")
 _BEGIN = "-----BEGIN CERTIFICATE-----"

@@ -5,7 +5,19 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, Secret, read_script, sh
+from nornir_stack import (
+    Cluster,
+    MemberState,
+    Node,
+    RefusedError,
+    Result,
+    Secret,
+    find_text,
+    observe,
+    read_script,
+    sh,
+    write_own_file,
+)
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.hosts.turns import MemberUnit, start_member
 from nornir_stack.tasks.openstack.security.certificates import (
@@ -16,7 +28,7 @@ from nornir_stack.tasks.openstack.security.certificates import (
 )
 from nornir_stack.tasks.openstack.services.topology_values import RABBITMQ_TLS_PORT, derive_password
 from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_secret
-from nornir_stack.tasks.system.door import find_text, observe, short_name, write_own_file
+from nornir_stack.text import short_name
 
 _FOLDER = "/etc/rabbitmq/conf.d"
 _CONFIG = f"{_FOLDER}/50-nornir-stack.conf"

@@ -5,23 +5,20 @@ from ipaddress import ip_address
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Secret, sh
+from nornir_stack import Node, RefusedError, Secret, find_text, sh, succeeds, write_own_file
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.door import (
+    derive_authority,
+    is_own_authority,
+    read_secret_file,
+    write_authority,
+    write_host_certificate,
+)
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.topology import address_of, cloud_password, get_topology
-from nornir_stack.tasks.system.door import (
-    derive_authority,
-    find_text,
-    is_own_authority,
-    read_secret_file,
-    short_name,
-    succeeds,
-    write_authority,
-    write_host_certificate,
-    write_own_file,
-)
+from nornir_stack.text import short_name
 
 FOLDER = AUTHORITY.rpartition("/")[0]
 PROXY_CERTIFICATE, RABBITMQ_CERTIFICATE = f"{FOLDER}/internal.pem", f"{FOLDER}/rabbitmq.pem"  # each with its key

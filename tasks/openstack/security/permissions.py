@@ -5,9 +5,8 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, read_script, sh
+from nornir_stack import Node, observe, read_script, sh, write_own_file
 from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.system.door import observe, write_own_file
 from nornir_stack.text import format_diff
 
 DASHBOARD_SETTINGS = "/etc/openstack-dashboard/local_settings.py"

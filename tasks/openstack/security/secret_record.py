@@ -2,12 +2,12 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, Secret
+from nornir_stack import Node, RefusedError, Result, Run, Secret, has_file, read_text, write_own_file
 from nornir_stack.secret import describe_doubt, require_no_doubt
 from nornir_stack.stored_formats import StoredFormat
+from nornir_stack.tasks.keys.door import SECRET_RECORD
 from nornir_stack.tasks.openstack.services.topology_values import derive_password
 from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret
-from nornir_stack.tasks.system.door import SECRET_RECORD, has_file, read_text, write_own_file
 
 RESTORE_MARKER = "/var/lib/nornir-stack/site-restore"  # from site.restore, until the cloud is deployed again
 _FORMAT = StoredFormat("the record of the secret")

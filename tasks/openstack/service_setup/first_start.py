@@ -4,15 +4,16 @@ from base64 import urlsafe_b64encode
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from nornir_stack import Node, Secret, command, read_script, sh
+from nornir_stack import Node, Secret, command, has_file, read_script, sh, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.ceph.door import install_ceph_client
+from nornir_stack.tasks.keys.door import derive_lasting
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
 from nornir_stack.tasks.openstack.services.glance import LOCATION_POLICY, LOCATION_RULES
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
-from nornir_stack.tasks.system.door import derive_lasting, has_file, write_drop_in, write_own_file
+from nornir_stack.tasks.system.door import write_drop_in
 
 _MEMCACHED_CONF = "/etc/memcached.conf"
 _TOKEN_KEYS, _CREDENTIAL_KEYS = "/etc/keystone/fernet-keys", "/etc/keystone/credential-keys"

@@ -2,7 +2,7 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, UsageError
+from nornir_stack import Node, UsageError, read_text, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.declared import with_declared, with_options
@@ -20,7 +20,7 @@ from nornir_stack.tasks.openstack.service_setup.standby import follow_virtual_ip
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
-from nornir_stack.tasks.system.door import one_uptime_check, read_text, write_own_file
+from nornir_stack.tasks.system.door import one_uptime_check
 from nornir_stack.text import did_you_mean
 
 

@@ -1,8 +1,8 @@
 """Run a program only on the controller that has the internal virtual IP. Its unit is active on all, and waits on the others."""
 
-from nornir_stack import Node, read_script
+from nornir_stack import Node, read_script, write_own_file
 from nornir_stack.tasks.openstack.topology import Topology
-from nornir_stack.tasks.system.door import drop_in_path, write_drop_in, write_own_file
+from nornir_stack.tasks.system.door import drop_in_path, write_drop_in
 
 _PROGRAM = "/usr/local/sbin/while-address"
 _SCRIPT = read_script("while_address.sh")

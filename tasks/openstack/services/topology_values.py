@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from nornir_stack import Secret
+from nornir_stack.tasks.keys.door import derive_from_secret, derive_lasting
 from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate
-from nornir_stack.tasks.system.door import derive_from_secret, derive_lasting
 
 MEMCACHED_PORT, RABBITMQ_TLS_PORT = 11211, 5671
 PROXIED_HTTPS_PORT = 8444  # there HAProxy tells Apache the address of each client, with the PROXY protocol

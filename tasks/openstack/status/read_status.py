@@ -16,6 +16,7 @@ from nornir_stack.tasks.openstack.installation.public_address import (
 )
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.status.apis import ApiAnswer, ask_apis
+from nornir_stack.tasks.openstack.status.broken_units import BrokenUnits
 from nornir_stack.tasks.openstack.status.redundancy import (
     DATABASE,
     MESSAGES,
@@ -35,7 +36,6 @@ from nornir_stack.tasks.openstack.status.services import (
 )
 from nornir_stack.tasks.openstack.status.verdict import Part, describe_cloud, format_parts
 from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
-from nornir_stack.tasks.system.door import BrokenUnits
 from nornir_stack.text import advised_chain, shorten_list
 
 type ReadPause = Callable[[Task], Result[str]]  # for a host that was stopped on purpose, the chain that ends this

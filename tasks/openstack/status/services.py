@@ -10,9 +10,9 @@ from nornir_stack.tasks.ceph.door import list_ceph_units
 from nornir_stack.tasks.openstack.neutron.ovn import CENTRAL_UNITS
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import ovn_state
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ_UNIT, rabbitmq_state
+from nornir_stack.tasks.openstack.status.broken_units import BrokenUnits, Fault, read_broken_units
 from nornir_stack.tasks.openstack.status.units import database_units, kind_of, optional_units, part_of, required_units
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
-from nornir_stack.tasks.system.door import BrokenUnits, UnitFault, read_broken_units
 from nornir_stack.text import shorten_list
 
 _PORT_MAPPER = "epmd.service"
@@ -27,20 +27,20 @@ def host_services(task: Task) -> Result[BrokenUnits]:
     required += database
     optional = [unit for unit in optional_units() if unit not in required]
     units = read_broken_units(node, [*optional, *required], required=required)
-    broken = {unit: fault for unit, fault in units.broken.items() if unit not in database or fault != UnitFault.MISSING}
+    broken = {unit: fault for unit, fault in units.broken.items() if unit not in database or fault != Fault.MISSING}
     # RabbitMQ starts another port mapper within a minute. The unit is then not needed, and could not start.
-    if broken.get(_PORT_MAPPER, UnitFault.FROZEN) != UnitFault.FROZEN and node.read("ss", "-Hltn", "sport = :4369").text:
+    if broken.get(_PORT_MAPPER, Fault.FROZEN) != Fault.FROZEN and node.read("ss", "-Hltn", "sport = :4369").text:
         del broken[_PORT_MAPPER]
     # Without data, a member has not joined yet. Its start would create another cluster.
     for unit, read_member in ((RABBITMQ_UNIT.name, rabbitmq_state), (CENTRAL_UNITS[0], ovn_state)):
-        if unit in broken and broken[unit] != UnitFault.FROZEN and not read_member(task).value.has_data:
-            broken[unit] = UnitFault.MISSING
+        if unit in broken and broken[unit] != Fault.FROZEN and not read_member(task).value.has_data:
+            broken[unit] = Fault.MISSING
     return node.result(replace(units, broken=broken))
 
 
-def list_faults(units: BrokenUnits) -> dict[str, UnitFault]:
+def list_faults(units: BrokenUnits) -> dict[str, Fault]:
     """Return the faults that need a repair. A boot may still start the units that do not run."""
-    return {unit: fault for unit, fault in units.broken.items() if fault == UnitFault.FROZEN or not units.is_booting}
+    return {unit: fault for unit, fault in units.broken.items() if fault == Fault.FROZEN or not units.is_booting}
 
 
 def describe_broken_services(found: Mapping[str, BrokenUnits]) -> list[str]:
@@ -62,7 +62,7 @@ def describe_young_services(found: Mapping[str, BrokenUnits], *, is_silent: bool
 def choose_repair(found: Mapping[str, BrokenUnits]) -> str:
     """Return the chain that repairs the broken services, or '' if there are none."""
     faults = [fault for units in found.values() for fault in list_faults(units).values()]
-    if UnitFault.MISSING in faults:
+    if Fault.MISSING in faults:
         return "site.deploy_cloud"
     return "site.repair_services" if faults else ""
 

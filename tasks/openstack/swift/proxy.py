@@ -7,7 +7,7 @@ from typing import cast
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Secret, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, Secret, observe, read_script, settings_of, sh, write_own_file
 from nornir_stack.remote_files.ini import syntax_problems
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.api.http_probe import probe_service
@@ -15,7 +15,6 @@ from nornir_stack.tasks.openstack.config.declared import require_as_declared, wi
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import probe_url
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config
-from nornir_stack.tasks.system.door import observe, write_own_file
 
 PROXY_CONF = "/etc/swift/proxy-server.conf"
 GROUP = ":swift"  # of the files with secrets. In Debian's package they belong to root, and all users can read them

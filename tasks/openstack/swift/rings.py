@@ -28,13 +28,13 @@ from nornir_stack import (
     bind,
     chain,
     hosts,
+    observe,
     read_script,
     settings_of,
     sh,
 )
 from nornir_stack.tasks.openstack.settings import SWIFT_REPLICAS, SwiftSettings
 from nornir_stack.tasks.openstack.topology import STORAGE, address_of, get_topology
-from nornir_stack.tasks.system.door import observe
 from nornir_stack.text import url_host
 
 SERVERS = {"account": 6202, "container": 6201, "object": 6200}

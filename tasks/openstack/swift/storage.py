@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, find_text, observe, read_script, read_text, settings_of, sh, write_own_file
 from nornir_stack.remote_files.ini import parse_ini
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.config.apply import edit_config
@@ -18,7 +18,7 @@ from nornir_stack.tasks.openstack.swift import proxy_config
 from nornir_stack.tasks.openstack.swift.proxy import GROUP, PROXY_CONF, write_proxy_config
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, make_rings, ring_status
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
-from nornir_stack.tasks.system.door import find_text, observe, one_uptime_check, read_text, write_own_file
+from nornir_stack.tasks.system.door import one_uptime_check
 
 _MOUNTED_DEVICES = read_script("list_devices.sh")
 # Auditors find damaged files. Replicators also remove the remains of deleted objects and containers, so one device needs them too.

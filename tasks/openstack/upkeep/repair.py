@@ -14,17 +14,17 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ_UNIT
 from nornir_stack.tasks.openstack.status.apis import ApiAnswer, ask_apis
+from nornir_stack.tasks.openstack.status.broken_units import Fault, thaw_unit
 from nornir_stack.tasks.openstack.status.read_status import ReadPause, describe_pauses
 from nornir_stack.tasks.openstack.status.redundancy import HostParts, host_parts, list_parts
 from nornir_stack.tasks.openstack.status.services import describe_broken_services, host_services, list_faults
 from nornir_stack.tasks.openstack.status.units import is_database, is_openstack
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, get_topology
-from nornir_stack.tasks.system.door import UnitFault, thaw_unit
 
 _ANSWER_SECONDS = 300.0  # the services connect again, and report
 _COPY_SECONDS = 900.0
 
-type Faults = Mapping[str, Mapping[str, UnitFault]]  # host to unit to fault
+type Faults = Mapping[str, Mapping[str, Fault]]  # host to unit to fault
 
 
 def repair_units(run: Run, *, read_pause: ReadPause) -> None:
@@ -35,15 +35,15 @@ def repair_units(run: Run, *, read_pause: ReadPause) -> None:
     if pauses := {host: chain for host, chain in notes.items() if chain}:
         run.refuse(describe_pauses(pauses), run=next(iter(pauses.values())))
     faults = {host: list_faults(units) for host, units in services.items()}
-    for host, units in _select(faults, lambda _, fault: fault == UnitFault.MISSING).items():
+    for host, units in _select(faults, lambda _, fault: fault == Fault.MISSING).items():
         run.refuse([f"{host}: {unit} {fault}." for unit, fault in units.items()], run="site.deploy_cloud")
     run.warn([f"{host} is still booting. Ask again in a few minutes." for host, units in services.items() if units.is_booting])
     if not any(faults.values()):
         run.explain(["No service of the cloud is stopped or frozen."])
         return
 
-    frozen = _select(faults, lambda _, fault: fault == UnitFault.FROZEN)
-    stopped = _select(faults, lambda _, fault: fault != UnitFault.FROZEN)
+    frozen = _select(faults, lambda _, fault: fault == Fault.FROZEN)
+    stopped = _select(faults, lambda _, fault: fault != Fault.FROZEN)
     _stage(run, "continue", continue_units, frozen)
     foundation = _select(stopped, lambda unit, _: not (is_database(unit) or is_openstack(unit)))
     _stage(run, "start the foundation", start_units, foundation)
@@ -57,8 +57,8 @@ def repair_units(run: Run, *, read_pause: ReadPause) -> None:
     run.conclude("The services of the cloud run again.")
 
 
-def _select(faults: Faults, is_wanted: Callable[[str, UnitFault], bool]) -> Faults:
-    selected: dict[str, dict[str, UnitFault]] = {}
+def _select(faults: Faults, is_wanted: Callable[[str, Fault], bool]) -> Faults:
+    selected: dict[str, dict[str, Fault]] = {}
     for host, units in faults.items():
         for unit, fault in units.items():
             if is_wanted(unit, fault):

@@ -25,6 +25,7 @@ from nornir_stack import (
     bind,
     chain,
 )
+from nornir_stack.tasks.keys.door import choose_authority_text
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.declared.nova_settings import GlanceImage, NovaSettings
 from nornir_stack.tasks.openstack.nova.nodes.node_rules import require_compute_nodes
@@ -43,7 +44,6 @@ from nornir_stack.tasks.openstack.verification.suites import (
     select_tests,
     selection_remedy,
 )
-from nornir_stack.tasks.system.door import choose_authority_text
 
 _MORE_MEMORY = 64  # MiB, of the flavor to which tests resize
 _UPLOADING_TESTS = re.compile(r"\.test_(minimum_basic|instances_with_cinder_volumes)\.")

@@ -4,11 +4,10 @@ from collections.abc import Mapping, Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, read_script, sh
+from nornir_stack import Node, Result, observe, read_script, sh
 from nornir_stack.tasks.openstack.door import CLOUD_POOLS, INSTANCE_POOL
 from nornir_stack.tasks.site.backups.catalog import DISK, Identity, locate
 from nornir_stack.tasks.site.backups.store import run_restic
-from nornir_stack.tasks.system.door import observe
 
 SNAPSHOT = "nornir-stack-backup"
 _CLONES = f"{INSTANCE_POOL}/{SNAPSHOT}-"  # snapshot_disks.sh creates them

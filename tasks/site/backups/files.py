@@ -9,13 +9,12 @@ from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, read_script, sh
+from nornir_stack import Node, has_file, read_script, sh
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.door import GALERA_BACKUP_FOLDER, database_manifest_problem
 from nornir_stack.tasks.openstack.door import require_saved_driver, service_files
 from nornir_stack.tasks.site.backups.catalog import DATABASES, FILES, SYSTEM, Identity, locate
 from nornir_stack.tasks.site.backups.store import read_stored_file, run_restic
-from nornir_stack.tasks.system.door import has_file
 
 WORK = "/var/lib/nornir-stack/site-backup"
 DATABASE_FOLDER = f"{WORK}/databases"

@@ -4,12 +4,12 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh, write_own_file
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.galera.door import Galera
+from nornir_stack.tasks.keys.door import SECRET_RECORD
 from nornir_stack.tasks.openstack.door import CLOUD_DB, COMPUTE_ID, RESTORE_MARKER
 from nornir_stack.tasks.storage.door import LAST_BACKUP, parse_backup_record
-from nornir_stack.tasks.system.door import SECRET_RECORD, write_own_file
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 from nornir_stack.text import parse_lists
 

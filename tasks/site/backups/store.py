@@ -28,6 +28,7 @@ from nornir_stack import (
     read_script,
     sh,
 )
+from nornir_stack.tasks.keys.door import derive_all
 from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_CEPH, CLOUD_DB, OPENSTACK_HOSTS, cloud_secret, cloud_settings
 from nornir_stack.tasks.site.backups.catalog import (
     MANIFEST,
@@ -40,7 +41,6 @@ from nornir_stack.tasks.site.backups.catalog import (
 )
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.door import DAY_SECONDS, BackupBucket, list_bucket_names
-from nornir_stack.tasks.system.door import derive_all
 from nornir_stack.tasks.vm.door import VMS
 
 SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB

@@ -8,14 +8,28 @@ import shlex
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, Secret, Selector, bind, hosts, read_script, sh
+from nornir_stack import (
+    Node,
+    RefusedError,
+    Result,
+    Run,
+    Secret,
+    Selector,
+    bind,
+    has_file,
+    hosts,
+    read_script,
+    sh,
+    succeeds,
+    write_own_file,
+)
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.door import database_product_blockers
+from nornir_stack.tasks.keys.door import derive_public_key, write_private_key
 from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_CEPH, OPENSTACK_HOSTS, address_of, cloud_password
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import READ_CONTENTS, SERVE, SSH_CONFIG, SSH_FOLDER, USER, get_store, read_from
 from nornir_stack.tasks.storage.door import DAY_SECONDS
-from nornir_stack.tasks.system.door import derive_public_key, has_file, succeeds, write_own_file, write_private_key
 
 _HOME = "/var/lib/cloud-backup"
 _KEYS, _SERVER = f"{_HOME}/.ssh/authorized_keys", f"{_HOME}/serve"

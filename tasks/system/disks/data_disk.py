@@ -6,13 +6,12 @@ from uuid import uuid4
 
 from nornir.core.task import Task
 
-from nornir_stack import Command, Node, RefusedError, Result, UsageError, parses_arguments, read_script, sh
+from nornir_stack import Command, Node, RefusedError, Result, UsageError, observe, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.disks import fstab
 from nornir_stack.tasks.system.disks.keep_mounts import keep_mounts
 from nornir_stack.tasks.system.disks.plan import MAX_LABEL_LENGTH, DesiredDisk, DiskStep, Filesystem, fstab_entry, plan_disk
 from nornir_stack.tasks.system.disks.state import partition_path, read_disk
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.probes.present_state import observe
 from nornir_stack.tasks.system.software.packages import packages
 
 WIPE = read_script("wipe.sh")

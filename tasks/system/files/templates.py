@@ -1,7 +1,5 @@
 """Files from Jinja2 templates."""
 
-import json
-import re
 import traceback
 from collections.abc import Callable, Mapping
 from functools import wraps
@@ -25,8 +23,6 @@ from nornir_stack import Node, Result, Secret, UsageError, continues_dry_run
 from nornir_stack.caching import shared_cache
 from nornir_stack.secret import trace_secrets
 
-# YAML does not allow these characters, or reads them as the end of a line.
-_NOT_IN_YAML = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 _PASSING_FILTERS = {"default", "d", "attr"}  # they do not read the text of their argument
 
 
@@ -149,12 +145,3 @@ def _place_of(error: Exception, name: str) -> str:
         if "__jinja_exception__" in frame.f_globals:
             place = f"{frame.f_code.co_filename}:{line}"
     return place
-
-
-def format_yaml(data: object, *, indent: int | None = None) -> str:
-    """Format data as JSON that every YAML parser reads as the same data.
-
-    By default, `json` writes an emoji as two escapes. YAML reads them as two invalid characters.
-    """
-    text = json.dumps(data, indent=indent, ensure_ascii=False)
-    return _NOT_IN_YAML.sub(lambda found: f"\\u{ord(found[0]):04x}", text)

@@ -5,10 +5,9 @@ from collections.abc import Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, UsageError, parses_arguments
+from nornir_stack import Node, Result, UsageError, has_file, parses_arguments
 from nornir_stack.remote_files.ini import get_value
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.probes.present_state import has_file
 
 CLUSTER_PACKAGES = ("mariadb", "MariaDB", "galera", "percona", "mysql")
 CLUSTER_UNITS = ("mariadb", "mysql")

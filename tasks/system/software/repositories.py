@@ -13,14 +13,15 @@ from nornir_stack import (
     Result,
     UsageError,
     continues_dry_run,
+    observe,
     parses_arguments,
     read_script,
     settings_of,
     sh,
 )
+from nornir_stack.settings import URL
 from nornir_stack.tasks.system.facts import get_family
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.settings import URL, System
+from nornir_stack.tasks.system.settings import System
 from nornir_stack.tasks.system.software import dnf
 from nornir_stack.tasks.system.software.pinned_versions import Pin, install_versions, plan_versions
 

@@ -5,8 +5,7 @@ from datetime import UTC, datetime
 
 from nornir.core.task import Task
 
-from nornir_stack import Duration, Node, Result, UsageError, continues_dry_run, read_script, sh
-from nornir_stack.tasks.system.probes.present_state import observe
+from nornir_stack import Duration, Node, Result, UsageError, continues_dry_run, observe, read_script, sh
 from nornir_stack.tasks.system.settings import MIN_UPTIME
 from nornir_stack.tasks.system.systemd.planned_starts import find_planned_start
 from nornir_stack.tasks.system.systemd.services import UnitState, reload_note, reload_service, restart_unit, service

@@ -6,9 +6,19 @@ from dataclasses import replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Duration, Node, RefusedError, Result, SecretError, UsageError, continues_dry_run, read_script, sh
+from nornir_stack import (
+    Duration,
+    Node,
+    RefusedError,
+    Result,
+    SecretError,
+    UsageError,
+    continues_dry_run,
+    read_script,
+    sh,
+    write_own_file,
+)
 from nornir_stack.remote_files.user_texts import has_secret
-from nornir_stack.tasks.system.files.own_files import write_own_file
 from nornir_stack.tasks.system.settings import MIN_UPTIME
 from nornir_stack.tasks.system.systemd.planned_starts import note_start
 from nornir_stack.tasks.system.systemd.restart_if_stale import is_stale

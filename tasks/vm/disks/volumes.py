@@ -17,8 +17,7 @@ lazy from libvirt import (
     virStorageVol,
 )
 
-from nornir_stack import LibvirtClient, Node, RefusedError, Size
-from nornir_stack.tasks.system.door import observe
+from nornir_stack import LibvirtClient, Node, RefusedError, Size, observe
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths, read_domain_xml
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from ipaddress import IPv4Interface, IPv6Interface
 
 from nornir_stack import Secret, read_script
-from nornir_stack.tasks.system.door import format_yaml
 from nornir_stack.tasks.vm.guest.fat12 import fat12_image
+from nornir_stack.text import format_yaml
 
 UNIT = "nornir-stack-seed.service"
 SCRIPT = "usr/local/sbin/nornir-stack-seed"

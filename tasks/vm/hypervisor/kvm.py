@@ -2,8 +2,7 @@
 
 from typing import Literal
 
-from nornir_stack import Node, read_script, sh
-from nornir_stack.tasks.system.door import observe
+from nornir_stack import Node, observe, read_script, sh
 
 # `untried`: the machine has /dev/kvm, but QEMU or a kernel for the trial is missing.
 type KvmState = Literal["works", "untried", "broken", "missing"]

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 lazy from libvirt import VIR_DOMAIN_XML_INACTIVE, VIR_DOMAIN_XML_SECURE, virConnect
 
-from nornir_stack import LibvirtClient, Node, RefusedError, command, read_script, settings_of, sh
-from nornir_stack.tasks.system.door import add_known_host, observe
+from nornir_stack import LibvirtClient, Node, RefusedError, command, observe, read_script, settings_of, sh
+from nornir_stack.tasks.keys.door import add_known_host
 from nornir_stack.tasks.vm.disks.volumes import refresh_pools, stream_copy
 from nornir_stack.tasks.vm.libvirt_xml.domain import host_key_of, migration_id_of, read_domain_xml, relocated_xml
 from nornir_stack.tasks.vm.lifecycle import read_domains, set_autostart, with_domain

@@ -18,8 +18,8 @@ lazy from libvirt import (
 )
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, Run, Survey, bind, hosts, sh
-from nornir_stack.tasks.system.door import ssh_check
 from nornir_stack.tasks.vm.disks.volumes import refresh_pools
+from nornir_stack.tasks.vm.guest.ssh_check import ssh_check
 from nornir_stack.tasks.vm.libvirt_xml.domain import backing_chain, boot_files, disk_paths, host_key_of
 from nornir_stack.tasks.vm.lifecycle import DISK_LOCKS, check_not_paused, get_domain, read_domains
 from nornir_stack.tasks.vm.migration.copy import finish_import

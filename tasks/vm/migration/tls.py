@@ -5,16 +5,8 @@ from dataclasses import dataclass
 from cryptography import x509
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Secret, Survey, read_script, sh
-from nornir_stack.tasks.system.door import (
-    certificate_names,
-    choose_authority_text,
-    find_text,
-    has_file,
-    new_authority,
-    observe,
-    sign_certificate,
-)
+from nornir_stack import Node, RefusedError, Result, Secret, Survey, find_text, has_file, observe, read_script, sh
+from nornir_stack.tasks.keys.door import certificate_names, choose_authority_text, new_authority, sign_certificate
 
 FOLDER = "/etc/pki/qemu"  # libvirt's default_tls_x509_cert_dir
 OWN_FOLDER = "/etc/pki/libvirt-migrate"  # libvirt prefers it for migrations, if it exists

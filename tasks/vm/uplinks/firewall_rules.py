@@ -8,9 +8,11 @@ of its VMs, and instances do not reach other private networks.
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from nornir_stack.tasks.networking.door import NetworkState, RouteState, UplinkMode
-from nornir_stack.tasks.system.door import (
+from nornir_stack.tasks.networking.door import (
     PRIVATE_RANGES,
+    NetworkState,
+    RouteState,
+    UplinkMode,
     format_nft_chain,
     format_nft_names,
     format_nft_set,

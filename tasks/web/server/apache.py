@@ -4,9 +4,9 @@ from pathlib import Path, PurePosixPath
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Secret, settings_of
+from nornir_stack import Node, Result, Secret, settings_of, write_own_file
 from nornir_stack.tasks import system
-from nornir_stack.tasks.system.door import Family, get_family, is_stale, render_own_file, write_own_file
+from nornir_stack.tasks.system.door import Family, get_family, is_stale, render_own_file
 from nornir_stack.tasks.web.settings import Web
 
 _TEMPLATES = Path(__file__).with_name("templates")

@@ -3,8 +3,7 @@
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, DryRunUnknownError, MySqlClient, Node, Result, role, settings_of
-from nornir_stack.tasks.system.door import read_rows
+from nornir_stack import DatabaseError, DryRunUnknownError, MySqlClient, Node, Result, read_rows, role, settings_of
 from nornir_stack.tasks.web.settings import Web
 
 _NO_TABLE = (1146, 1049)  # ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR

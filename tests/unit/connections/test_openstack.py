@@ -24,7 +24,7 @@ from nornir_stack.results.status import Status
 from nornir_stack.results.task_result import Result
 from nornir_stack.secret import Secret
 from nornir_stack.selection.selectors import all_hosts
-from nornir_stack.tasks.system.keys.certificate_authority import derive_authority, sign_certificate
+from nornir_stack.tasks.keys.certificate_authority import derive_authority, sign_certificate
 from tests.unit.fleets import fleet
 
 if TYPE_CHECKING:

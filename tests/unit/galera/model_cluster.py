@@ -24,8 +24,8 @@ from nornir_stack.tasks.galera.member import exclusions
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS, Galera
 from nornir_stack.tasks.galera.setup.certificates import AUTHORITY
+from nornir_stack.tasks.keys.certificate_authority import new_authority, sign_certificate
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
-from nornir_stack.tasks.system.keys.certificate_authority import new_authority, sign_certificate
 from tests.unit.fleets import fleet
 from tests.unit.galera.model_server import Server
 from tests.unit.scripted import Reply, reasons

@@ -10,13 +10,8 @@ import pytest
 from nornir_stack import Secret
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, AUTHORITY, CertificateState, certificates
-from nornir_stack.tasks.system.keys import certificate_authority as authority
-from nornir_stack.tasks.system.keys.certificate_authority import (
-    authority_certificate,
-    is_valid,
-    new_authority,
-    sign_certificate,
-)
+from nornir_stack.tasks.keys import certificate_authority as authority
+from nornir_stack.tasks.keys.certificate_authority import authority_certificate, is_valid, new_authority, sign_certificate
 from tests.unit.galera.model_cluster import steps
 
 if TYPE_CHECKING:

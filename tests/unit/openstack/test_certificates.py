@@ -14,17 +14,17 @@ import nornir_stack
 from nornir_stack import Chain, MemberState, Node, Result, Secret, Stage, hosts
 from nornir_stack.execution import checks as engine_checks
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
+from nornir_stack.tasks.keys import certificate_authority as authority
+from nornir_stack.tasks.keys.master_secret import RECORD
 from nornir_stack.tasks.openstack import renew_certificates
 from nornir_stack.tasks.openstack.proxies import https
 from nornir_stack.tasks.openstack.security import certificates
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.system.keys import certificate_authority as authority
-from nornir_stack.tasks.system.keys.master_secret import RECORD
 from tests.unit.cli.clouds import init_cloud
+from tests.unit.keys.test_authority import handshake
 from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.cloud_hosts import Units, unit_changes
 from tests.unit.scripted import Reply, reasons
-from tests.unit.system.test_authority import handshake
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -14,6 +14,7 @@ import pytest
 import nornir_stack
 from nornir_stack import Chain, MemberState, Run, Stage, UsageError, bind, chain, hosts
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.master_secret import next_secret
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.keystone.register import service_entries
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import (
@@ -35,7 +36,6 @@ from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspec
 from nornir_stack.tasks.openstack.services import glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
-from nornir_stack.tasks.system.keys.master_secret import next_secret
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.installed_host import InstalledHost
 from tests.unit.maintenance.models import note_task, set_host_name, stand_in

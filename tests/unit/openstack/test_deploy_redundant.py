@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Chain, ConnectError, Node, RefusedError, Run, Stage, TimedOutError, chain, hosts
+from nornir_stack.http_probe import HttpAnswer
 from nornir_stack.tasks.openstack.api import http_probe
 from nornir_stack.tasks.openstack.keystone.fernet_keys import FernetKeys
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import CONTROLLER, STORAGE, get_topology
-from nornir_stack.tasks.system.probes.http import HttpAnswer
 from tests.unit.maintenance.models import note_step, note_task
 from tests.unit.openstack.keystone.test_fernet_keys import OLD
 from tests.unit.openstack.test_http_probe import KEYSTONE

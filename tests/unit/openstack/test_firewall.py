@@ -12,6 +12,7 @@ from nornir_stack import Chain, Run, Secret, chain, hosts
 from nornir_stack.inventory import load
 from nornir_stack.rollback import scripts
 from nornir_stack.tasks import system
+from nornir_stack.tasks.networking.deny_tables import reload_drop_in
 from nornir_stack.tasks.openstack import deploy_firewall
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.firewall.deploy import (
@@ -26,7 +27,6 @@ from nornir_stack.tasks.openstack.firewall.ports import has_private_floating_ips
 from nornir_stack.tasks.openstack.firewall.rules import render_rules
 from nornir_stack.tasks.openstack.installation.steps import prepare_hosts
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
-from nornir_stack.tasks.system.firewalls.deny_tables import reload_drop_in
 from tests import ROOT
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.openstack.cloud_hosts import ADDRESSES, cloud_fleet

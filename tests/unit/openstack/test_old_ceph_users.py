@@ -10,11 +10,11 @@ import pytest
 import nornir_stack
 from nornir_stack import Secret, all_hosts, chain, hosts
 from nornir_stack.tasks.ceph.users.clients import keyring_path
+from nornir_stack.tasks.keys.master_secret import next_secret
 from nornir_stack.tasks.openstack.ceph.users import SERVICES_IN_CEPH, current_user, libvirt_secret
 from nornir_stack.tasks.openstack.ceph_access import attachments, libvirt_keys, old_users
 from nornir_stack.tasks.openstack.services import cinder, glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.system.keys.master_secret import next_secret
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.script_shell import Shell
 from tests.unit.scripted import Reply, lose_answer, reasons

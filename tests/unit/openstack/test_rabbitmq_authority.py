@@ -8,11 +8,11 @@ import pytest
 from cryptography import x509
 
 from nornir_stack import Node, Secret, chain, hosts
+from nornir_stack.tasks.keys.master_secret import next_secret
 from nornir_stack.tasks.openstack.rabbitmq.authority import replace_authority
 from nornir_stack.tasks.openstack.security import certificates
 from nornir_stack.tasks.openstack.security.certificates import ERLANG_AUTHORITY, ERLANG_CERTIFICATE
 from nornir_stack.tasks.openstack.topology import CONTROLLER
-from nornir_stack.tasks.system.keys.master_secret import next_secret
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, reasons
 

@@ -11,6 +11,7 @@ import pytest
 import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
 from nornir_stack.tasks.ceph.users.identity import derive_uuid
+from nornir_stack.tasks.keys.master_secret import RECORD, derive, derive_lasting, next_secret
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
@@ -24,7 +25,6 @@ from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspec
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site import change_secret
-from nornir_stack.tasks.system.keys.master_secret import RECORD, derive, derive_lasting, next_secret
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.maintenance.models import note_task
 from tests.unit.openstack.test_systems import DEBIAN_12

@@ -19,6 +19,7 @@ from nornir_stack.secret import reveal
 from nornir_stack.tasks import site
 from nornir_stack.tasks.galera.comparison.compare import Comparison, Difference
 from nornir_stack.tasks.galera.list_backups import local_backups
+from nornir_stack.tasks.keys.master_secret import RECORD, next_secret
 from nornir_stack.tasks.openstack.backups.checks import silent_host_warnings
 from nornir_stack.tasks.openstack.backups.resources import compute_ids
 from nornir_stack.tasks.site.backup import silent_host_blockers
@@ -29,7 +30,6 @@ from nornir_stack.tasks.site.backups.store_access import renew_store_access, wit
 from nornir_stack.tasks.site.list_backups import FAILED_CHECK
 from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP
 from nornir_stack.tasks.storage.backups.versions import _SURVIVOR
-from nornir_stack.tasks.system.keys.master_secret import RECORD, next_secret
 from tests import ROOT
 from tests.unit.maintenance.models import note_task, stand_in
 from tests.unit.openstack.test_deploy import Rings

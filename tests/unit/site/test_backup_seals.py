@@ -7,12 +7,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from nornir_stack import Secret
+from nornir_stack.tasks.keys.master_secret import derive, derive_all, derive_lasting, next_secret
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups
 from nornir_stack.tasks.site.backups.copies import signs_of_a_copy
 from nornir_stack.tasks.site.backups.expiry import expired_backups
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.door import LABEL_TIME
-from nornir_stack.tasks.system.keys.master_secret import derive, derive_all, derive_lasting, next_secret
 from tests.unit.site.scripted_site import ELSEWHERE, OLD, complete, sealed, snapshots
 
 KEY = b"of the operator"

@@ -13,12 +13,12 @@ import nornir_stack
 from nornir_stack import Chain, Node, Stage, chain, hosts
 from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.master_secret import RECORD
 from nornir_stack.tasks.openstack.conversion import checks, steps, way_back
 from nornir_stack.tasks.openstack.conversion.old_backup import convert_restored_cloud
 from nornir_stack.tasks.openstack.conversion.old_cloud import MARIADB_CONF, SAVE
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF
 from nornir_stack.tasks.site import convert_cloud
-from nornir_stack.tasks.system.keys.master_secret import RECORD
 from tests.unit.maintenance.models import stand_in
 from tests.unit.script_shell import Shell
 from tests.unit.scripted import Reply, reasons

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Run, chain, hosts
+from nornir_stack.tasks.keys.master_secret import RECORD
 from nornir_stack.tasks.openstack.installation.preflight import refuse_lost_controllers
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
-from nornir_stack.tasks.system.keys.master_secret import RECORD
 from tests.unit.scripted import reasons
 from tests.unit.site.three_machines import open_cloud
 

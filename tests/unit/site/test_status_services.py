@@ -22,8 +22,8 @@ from nornir_stack.tasks.openstack.status.units import required_units
 from nornir_stack.tasks.openstack.upkeep import repair
 from nornir_stack.tasks.site.repair_services import repair_services
 from nornir_stack.tasks.site.status import status
-from nornir_stack.tasks.system.systemd.broken_units import FROZEN_UNITS
 from nornir_stack.tasks.system.systemd.services import service
+from nornir_stack.tasks.system.systemd.stopped_services import FROZEN_UNITS
 from tests.unit.maintenance.models import stand_in
 from tests.unit.script_shell import Shell
 from tests.unit.scripted import lose_answer, reasons

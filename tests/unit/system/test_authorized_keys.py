@@ -14,8 +14,8 @@ from nornir_stack.errors import UsageError
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.settings import Line
+from nornir_stack.tasks.keys.public_keys import find_public_key
 from nornir_stack.tasks.system.people.authorized_keys import _PROBE, active_keys, authorized_keys, key_files, merge_keys
-from nornir_stack.tasks.system.settings import find_public_key
 from tests.unit.readers import accepted
 
 if TYPE_CHECKING:

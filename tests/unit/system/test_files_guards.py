@@ -10,8 +10,8 @@ import pytest
 from nornir_stack import Node, bind
 from nornir_stack.inventory import learned_keys_file
 from nornir_stack.node.login_checks import _TIMER
+from nornir_stack.tasks.keys.known_hosts import add_known_host, generate_host_key
 from nornir_stack.tasks.system.hostnames import hostname, hosts_file
-from nornir_stack.tasks.system.keys.known_hosts import add_known_host, generate_host_key
 from nornir_stack.tasks.system.people.authorized_keys import authorized_keys
 from nornir_stack.tasks.system.software.repositories import (
     package_mirror,

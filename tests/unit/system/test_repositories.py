@@ -11,8 +11,8 @@ from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.chain_parts import BoundTask, Stage, bind
 from nornir_stack.selection.selectors import hosts
+from nornir_stack.settings import Url
 from nornir_stack.tasks.system.distributions import DEBIAN
-from nornir_stack.tasks.system.settings import Url
 from nornir_stack.tasks.system.software import repositories
 from nornir_stack.tasks.system.software.repositories import (
     pin_packages,

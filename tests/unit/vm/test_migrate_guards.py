@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import libvirt
 import pytest
 
-from nornir_stack.tasks.system.keys.certificate_authority import new_authority, sign_certificate
+from nornir_stack.tasks.keys.certificate_authority import new_authority, sign_certificate
 from nornir_stack.tasks.vm.libvirt_xml.domain import nic_xml
 from nornir_stack.tasks.vm.migrate import migrate
 from nornir_stack.tasks.vm.migration import tls

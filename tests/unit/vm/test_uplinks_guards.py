@@ -12,7 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import Check, Node, RefusedError, hosts
-from nornir_stack.tasks.system.firewalls.deny_tables import _COMPARE, reload_drop_in
+from nornir_stack.tasks.networking.deny_tables import _COMPARE, reload_drop_in
 from nornir_stack.tasks.vm.deploy_uplinks import RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
 from nornir_stack.tasks.vm.uplinks.firewall_rules import NO_ROUTER
 from nornir_stack.tasks.vm.uplinks.proxy_arp import MARK

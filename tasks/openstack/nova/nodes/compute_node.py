@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import CommandError, Node, RefusedError, Result, read_script, settings_of, sh
+from nornir_stack import CommandError, Node, RefusedError, Result, read_script, read_text, settings_of, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks import system
 from nornir_stack.tasks.ceph.door import derive_ceph_key, install_ceph_client
@@ -25,7 +25,6 @@ from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
 from nornir_stack.tasks.openstack.services.service import Files
 from nornir_stack.tasks.openstack.services.topology_values import CephStorage
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
-from nornir_stack.tasks.system.door import read_text
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT, HypervisorSettings
 
 # Nova counts a service as up for one minute after its last report (service_down_time).

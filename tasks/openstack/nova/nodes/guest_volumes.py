@@ -3,8 +3,7 @@
 It would activate a guest's volume group or RAID. Then it could not detach that volume, and its own groups could lose their names.
 """
 
-from nornir_stack import Node, sh
-from nornir_stack.tasks.system.door import has_file, succeeds, write_own_file
+from nornir_stack import Node, has_file, sh, succeeds, write_own_file
 
 _TARGET = "-iscsi-iqn.2010-10.org.openstack:"  # a part of udev's ID_PATH, with Cinder's target_prefix
 RULE_FILE = "/etc/udev/rules.d/61-nornir-stack-guest-volumes.rules"

@@ -1,8 +1,7 @@
 """The memory of a compute node that Nova must not give to instances."""
 
-from nornir_stack import Node, format_size, read_script, settings_of, sh
+from nornir_stack import Node, format_size, observe, read_script, settings_of, sh
 from nornir_stack.tasks.ceph.door import Ceph
-from nornir_stack.tasks.system.door import observe
 from nornir_stack.tasks.vm.door import HypervisorSettings, reserved_memory
 
 _READ = read_script("read_memory.sh")

@@ -8,11 +8,12 @@ from pathlib import Path
 
 from nornir.core.task import Task
 
-from nornir_stack import Node
+from nornir_stack import Node, has_file, write_own_file
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.door import write_private_key
 from nornir_stack.tasks.openstack.services.nova import MIGRATION_PORT
 from nornir_stack.tasks.openstack.topology import COMPUTE, address_of, get_topology
-from nornir_stack.tasks.system.door import has_file, render_own_file, write_own_file, write_private_key, write_unit_file
+from nornir_stack.tasks.system.door import render_own_file, write_unit_file
 from nornir_stack.text import url_host
 
 UNIT = "nova-migration-sshd.service"

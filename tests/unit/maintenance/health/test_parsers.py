@@ -31,7 +31,7 @@ from nornir_stack.tasks.maintenance.health.checks.raid import Array, parse_array
 from nornir_stack.tasks.maintenance.health.checks.smart import Drive, parse_drives
 from nornir_stack.tasks.maintenance.health.checks.units import FailedUnit, parse_failed_units
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_readings, parse_sections
-from nornir_stack.tasks.system.systemd.broken_units import is_stopped_service
+from nornir_stack.tasks.system.systemd.stopped_services import is_stopped_service
 
 if TYPE_CHECKING:
     from pathlib import Path

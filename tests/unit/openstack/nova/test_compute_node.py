@@ -13,12 +13,12 @@ from cryptography import x509
 from nornir_stack import Node, Secret, bind, hosts
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.certificate_authority import certificate_names
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.nodes.guest_volumes import LVM_FILE, RULE_FILE
 from nornir_stack.tasks.openstack.nova.nodes.migration_access import FOLDER, migration_access
 from nornir_stack.tasks.openstack.security.certificates import RABBITMQ_CERTIFICATE, write_rabbitmq_certificates
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, NOVA_CONF, RESUME
-from nornir_stack.tasks.system.keys.certificate_authority import certificate_names
 from nornir_stack.tasks.system.systemd.services import restart_service
 from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, VIRTUAL_IP_STATE, cloud_fleet, run_script, unit_changes
 from tests.unit.openstack.memory_cloud import MemoryCloud

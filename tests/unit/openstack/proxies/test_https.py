@@ -6,15 +6,10 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Secret
+from nornir_stack.tasks.keys import certificate_authority as authority
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, CatalogService, Endpoint
 from nornir_stack.tasks.openstack.keystone.register import service_entries
-from nornir_stack.tasks.openstack.proxies.https import (
-    certificate_problem,
-    endpoint_changes,
-    renamed_endpoints,
-    render_site,
-)
-from nornir_stack.tasks.system.keys import certificate_authority as authority
+from nornir_stack.tasks.openstack.proxies.https import certificate_problem, endpoint_changes, renamed_endpoints, render_site
 from tests.unit.openstack.test_topology import inventory
 
 if TYPE_CHECKING:

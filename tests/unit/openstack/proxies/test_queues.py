@@ -11,11 +11,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
+from nornir_stack.tasks.keys.certificate_authority import authority_certificate, sign_certificate
 from nornir_stack.tasks.openstack.proxies import haproxy, https, queues
 from nornir_stack.tasks.openstack.security.certificates import PROXY_CERTIFICATE, cloud_authority
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.system.keys.certificate_authority import authority_certificate, sign_certificate
 from tests.unit.own_network import own_network, running
 from tests.unit.readers import read
 from tests.unit.site.three_machines import open_cloud

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from cryptography import x509
 
 from nornir_stack import bind, hosts
+from nornir_stack.tasks.keys.certificate_authority import certificate_names
 from nornir_stack.tasks.openstack.rabbitmq.cluster import join_rabbitmq, prepare_rabbitmq, rabbitmq_state
 from nornir_stack.tasks.openstack.security.certificates import ERLANG_CERTIFICATE
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
-from nornir_stack.tasks.system.keys.certificate_authority import certificate_names
 from tests.unit.openstack import cloud_hosts
 from tests.unit.scripted import reasons
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
-from nornir_stack.tasks.system.keys.known_hosts import _replace_file, generate_host_key, known_hosts_name, with_key
+from nornir_stack.tasks.keys.known_hosts import _replace_file, generate_host_key, known_hosts_name, with_key
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -11,9 +11,8 @@ from cryptography.hazmat.primitives.serialization import (
     load_ssh_private_key,
 )
 
-from nornir_stack import Node, Secret
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.keys.certificate_authority import read_secret_file
+from nornir_stack import Node, Secret, write_own_file
+from nornir_stack.tasks.keys.certificate_authority import read_secret_file
 
 
 def derive_public_key(secret: Secret) -> str:

@@ -8,12 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Secret
-from nornir_stack.tasks.system.keys.certificate_authority import (
-    authority_certificate,
-    derive_authority,
-    is_valid,
-    sign_certificate,
-)
+from nornir_stack.tasks.keys.certificate_authority import authority_certificate, derive_authority, is_valid, sign_certificate
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -5,8 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack import ConnectError, ConnectReason
-from nornir_stack.tasks.system.probes.http import probe_http, probe_port
+from nornir_stack import ConnectError, ConnectReason, probe_http, probe_port
 
 PEER = ("api", 80)
 
@@ -38,7 +37,7 @@ def test_what_is_not_http_is_no_answer(sent):
 
 
 def test_an_answer_that_stalls_is_no_answer(monkeypatch):
-    monkeypatch.setattr("nornir_stack.tasks.system.probes.http._TIMEOUT", 0.05)
+    monkeypatch.setattr("nornir_stack.http_probe._TIMEOUT", 0.05)
     assert ask(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", closes=False).status == 0
 
 

@@ -7,11 +7,14 @@ example, the configuration of a package that a dry run has not installed counts 
 from collections.abc import Collection
 from typing import Any
 
-lazy from nornir_stack import Command, MySqlClient, Node, Output
+from nornir_stack.commands import Command, Output
+from nornir_stack.node import Node
+from nornir_stack.secret import Secret
+lazy from nornir_stack.connections.mysql import MySqlClient
 
 
 def observe(node: Node, *argv: str | Command, exit_codes: Collection[int] | None = (0,), timeout: float = 60) -> Output:
-    """Run a command that changes nothing, as `Node.read` does."""
+    """Run a command as `Node.read` does, but also after changes that a dry run has left out."""
     return node.read(*argv, exit_codes=exit_codes, timeout=timeout, ignore_pending=True)
 
 
@@ -43,3 +46,8 @@ def read_text(node: Node, path: str) -> str:
 def read_rows(sql: MySqlClient, query: str, *values: object) -> list[dict[str, Any]]:
     """Return the rows of a query. A change of one account or table says nothing about the next one."""
     return sql.read(query, *values, ignore_pending=True)
+
+
+def write_own_file(node: Node, path: str, content: str | bytes | Secret, *, mode: str = "", owner: str = "") -> bool:
+    """Write a file whose content no earlier change affects, so that a dry run always plans it. Return whether it changed."""
+    return node.write_file(path, content, mode=mode, owner=owner, ignore_pending=True)

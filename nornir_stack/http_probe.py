@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException
 
-from nornir_stack import ConnectError, ConnectReason, Node
+from nornir_stack.errors import ConnectError, ConnectReason
+from nornir_stack.node import Node
 from nornir_stack.text import format_endpoint
 
 _TIMEOUT = 20.0

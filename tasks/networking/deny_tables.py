@@ -2,9 +2,8 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from nornir_stack import Node, RefusedError, read_script, sh
-from nornir_stack.tasks.system.probes.present_state import observe
-from nornir_stack.tasks.system.systemd.unit_files import drop_in_path
+from nornir_stack import Node, RefusedError, observe, read_script, sh
+from nornir_stack.tasks.system.door import drop_in_path
 
 _COMPARE = read_script("compare_tables.sh")
 # RFC 1918, RFC 6598 and RFC 3927.

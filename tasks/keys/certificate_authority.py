@@ -12,9 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from nornir_stack import Node, Secret
-from nornir_stack.tasks.system.files.own_files import write_own_file
-from nornir_stack.tasks.system.probes.present_state import find_text
+from nornir_stack import Node, Secret, find_text, write_own_file
 from nornir_stack.value_parsers import as_address, parse_network
 
 RENEWAL = timedelta(days=30)  # at the latest. A certificate is renewed in the last quarter of its life

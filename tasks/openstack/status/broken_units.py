@@ -5,17 +5,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from nornir_stack import Node, read_script, sh
+from nornir_stack.tasks.system.door import FROZEN_UNITS, UNIT_PROPERTIES, is_stopped_service
 from nornir_stack.text import parse_pairs
 
-FROZEN_UNITS = read_script("frozen_units.sh")
-_SHORT_RUN = 60_000_000  # microseconds. Some programs, such as irqbalance, end immediately where they are not useful
-_MONOTONIC = "TimestampMonotonic"
-UNIT_PROPERTIES = ",".join(
-    (
-        *("Id", "Type", "UnitFileState", "ActiveState", "SubState", "Result", "NRestarts", "TriggeredBy", "ConditionResult"),
-        *(f"{event}{_MONOTONIC}" for event in ("StateChange", "Condition", "ActiveEnter", "ActiveExit", "ExecMainExit")),
-    )
-)
 _PROPERTIES = f"{UNIT_PROPERTIES},LoadState,RemainAfterExit,WantedBy,ActiveEnterTimestamp"
 _READ = FROZEN_UNITS + read_script("read_units.sh")
 _START_SECONDS = 120  # a program that has just started may still be loading
@@ -80,7 +72,7 @@ def _find_fault(name: str, unit: Mapping[str, str], *, required: Collection[str]
     if any(trigger in sockets for trigger in unit.get("TriggeredBy", "").split()):
         return None
     if name not in required:  # a package may have brought it along, so that it first starts at the next boot
-        has_run = bool(int(unit.get(f"ActiveEnter{_MONOTONIC}") or 0))
+        has_run = bool(int(unit.get("ActiveEnterTimestampMonotonic") or 0))
         is_pulled_in = file_state == "disabled" and any(other in required for other in unit.get("WantedBy", "").split())
         is_undone = file_state == "enabled" and unit.get("RemainAfterExit") == "yes"
         return Fault.STOPPED if has_run and (is_pulled_in or is_undone or is_stopped_service(unit)) else None
@@ -91,22 +83,3 @@ def thaw_unit(node: Node, unit: str) -> None:
     """Let a frozen service continue, whatever has frozen it."""
     thaw = sh('systemctl thaw -- "$1"; systemctl kill --signal=CONT -- "$1"', unit)
     node.change(thaw, description=f"let {unit} continue", idempotent=True)
-
-
-def is_stopped_service(unit: Mapping[str, str]) -> bool:
-    """Check whether a service starts at boot and should run now, but was stopped or never started.
-
-    These need not run: a `oneshot`, a service that waits for its socket or timer, one whose conditions the host does not meet, and a
-    program that ended by itself right after its start.
-    """
-    if unit.get("ActiveState") != "inactive" or unit.get("UnitFileState") != "enabled":
-        return False
-    if unit.get("Type") == "oneshot" or unit.get("TriggeredBy"):
-        return False
-    condition, entered, left, ended = (
-        int(unit.get(f"{event}{_MONOTONIC}") or 0) for event in ("Condition", "ActiveEnter", "ActiveExit", "ExecMainExit")
-    )
-    if condition and unit.get("ConditionResult") == "no":
-        return False
-    # `systemctl stop` changes the state first, and then the program ends.
-    return not (0 < ended <= left and left - entered < _SHORT_RUN)

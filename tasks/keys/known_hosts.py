@@ -14,7 +14,7 @@ lazy from cryptography.hazmat.primitives.serialization import Encoding, NoEncryp
 
 from nornir_stack import Node, RefusedError, Secret, login_parameters
 from nornir_stack.inventory import learned_keys_file
-from nornir_stack.tasks.system.settings import find_public_key
+from nornir_stack.tasks.keys.public_keys import find_public_key
 from nornir_stack.text import format_diff
 
 _USER_FILE = Path("~/.ssh/known_hosts")  # only read
