@@ -4,28 +4,17 @@
 """
 
 lazy from nornir_stack.tasks.openstack.audit.cloud import audit_cloud
-lazy from nornir_stack.tasks.openstack.backups.ceph_disks import Disk as CephDisk, describe_disks, unknown_disk_advice
 lazy from nornir_stack.tasks.openstack.backups.checks import check_saved_cloud, check_silent_hosts, missing_data_blockers
-lazy from nornir_stack.tasks.openstack.backups.reconcile import complete_instances, read_guests, reconcile_databases
-lazy from nornir_stack.tasks.openstack.backups.resources import (
-    POOLS as CLOUD_POOLS,
-    Resource as CloudResource,
-    cloud_contents,
-    compute_ids,
-)
-lazy from nornir_stack.tasks.openstack.backups.restore import (
-    create_pools as create_cloud_pools,
-    require_saved_driver,
-    reset_clients as reset_cloud_clients,
-    remaining_steps as steps_after_restore,
-)
+lazy from nornir_stack.tasks.openstack.backups.compare_disks import choose_disks
+lazy from nornir_stack.tasks.openstack.backups.resources import POOLS as CLOUD_POOLS, compute_ids
+lazy from nornir_stack.tasks.openstack.backups.restore import CloudRestore, finish_restore, require_saved_driver
 lazy from nornir_stack.tasks.openstack.backups.saved_files import service_files
 lazy from nornir_stack.tasks.openstack.ceph.pools import INSTANCES as INSTANCE_POOL
 lazy from nornir_stack.tasks.openstack.conversion.convert import convert_in_place
 lazy from nornir_stack.tasks.openstack.conversion.old_backup import convert_restored_cloud
 lazy from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB, INSTANCES, cloud_settings
 lazy from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-lazy from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems as require_openstack_systems
+lazy from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 lazy from nornir_stack.tasks.openstack.installation.preflight import check_cloud, refuse_lost_controllers
 lazy from nornir_stack.tasks.openstack.installation.steps import (
     deploy_declared_services,
@@ -33,26 +22,23 @@ lazy from nornir_stack.tasks.openstack.installation.steps import (
     prepare_cloud,
     prepare_hosts as prepare_cloud_hosts,
 )
-lazy from nornir_stack.tasks.openstack.nova.nodes.identity import restore_identity as restore_compute_identity
 lazy from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT as CLOUD_PROXY_UNIT
 lazy from nornir_stack.tasks.openstack.security.secret_record import RESTORE_MARKER
 lazy from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 lazy from nornir_stack.tasks.openstack.services.registry import all_units as openstack_units
-lazy from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
 lazy from nornir_stack.tasks.openstack.status.read_status import report_status as report_cloud_status
 lazy from nornir_stack.tasks.openstack.status.redundancy import full_redundancy, redundant_machines, require_machine
 lazy from nornir_stack.tasks.openstack.topology import (
     CLOUD_CEPH,
     COMPUTE,
     CONTROLLER,
-    NETWORK,
     address_of,
     cloud_password,
     cloud_secret,
     get_topology,
 )
 lazy from nornir_stack.tasks.openstack.upkeep.maintenance_hooks import CLOUD_UPKEEP
-lazy from nornir_stack.tasks.openstack.upkeep.new_secret import apply_new_secret, check_secret_change
+lazy from nornir_stack.tasks.openstack.upkeep.new_secret import check_secret_change
 lazy from nornir_stack.tasks.openstack.upkeep.probe import probe_cloud
 lazy from nornir_stack.tasks.openstack.upkeep.purge import PURGE_HOSTS, purge_rows
 lazy from nornir_stack.tasks.openstack.upkeep.repair import repair_units
@@ -63,6 +49,5 @@ lazy from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import (
     instances_run,
     plan_nodes,
     read_reboot_blockers,
-    reboot_failed_instances,
     refill_nodes,
 )

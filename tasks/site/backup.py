@@ -1,7 +1,7 @@
 """`site.backup`: save all that is needed to rebuild the cloud."""
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 
 from nornir.core.inventory import Inventory
@@ -11,17 +11,14 @@ from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, 
 from nornir_stack.tasks.galera.door import is_copy_bucket, plan_embedded_backup
 from nornir_stack.tasks.openstack.door import (
     CONTROLLER,
-    CloudResource,
     check_saved_cloud,
     check_silent_hosts,
-    cloud_contents,
+    choose_disks,
     cloud_settings,
     compute_ids,
-    describe_disks,
     get_topology,
     missing_data_blockers,
     service_files,
-    unknown_disk_advice,
 )
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, SEAL, Identity, Manifest, StoreContents, describe_backup, locate
 from nornir_stack.tasks.site.backups.copies import declared_place, signs_of_a_copy
@@ -29,7 +26,6 @@ from nornir_stack.tasks.site.backups.disks import remove_snapshots, save_disks, 
 from nornir_stack.tasks.site.backups.expiry import expire_backups
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
-from nornir_stack.tasks.site.backups.resources import unknown_disks
 from nornir_stack.tasks.site.backups.seals import Place, Seal
 from nornir_stack.tasks.site.backups.space import require_space
 from nornir_stack.tasks.site.backups.store import (
@@ -49,7 +45,7 @@ from nornir_stack.tasks.site.list_backups import DAMAGE_REMEDY, FAILED_CHECK, fa
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.door import LAST_BACKUP, LastBackup, keep_versions
 from nornir_stack.tasks.vm.door import HYPERVISORS, machine_of
-from nornir_stack.text import join_words, require_confirmation, shorten_list
+from nornir_stack.text import join_words, require_confirmation
 
 _NETWORK_FILE_SYSTEMS = frozenset({"nfs", "cifs", "smb2"})  # as `stat -f` calls them
 _SAVE_MANIFEST = 'printf %s "$2" | restic backup --tag "$1" --stdin --stdin-filename manifest.json'
@@ -147,7 +143,8 @@ def _save_cloud(
     try:
         run.include(databases.steps)
         # Disks are chosen afterwards, so that the backup has the disk of each resource in its databases.
-        resources, disks = _choose_disks(run, store, controller)
+        projects = cloud_settings(run.inventory, BackupSettings).projects
+        instances, disks = choose_disks(run, projects, controller=controller, ceph_host=store.manager)
         require_space(run, store, disks)
         run.stage("snapshots", [bind(snapshot_disks, disks=tuple(disks))], manager)
         run.stage("files", [bind(save_files, identity=identity)], running)
@@ -156,7 +153,7 @@ def _save_cloud(
     finally:
         run.stage("remove snapshots", [remove_snapshots], manager, always=True)
         run.stage("clean up", [remove_work_folder], running, always=True)
-    manifest = build_manifest(run.inventory, states, resources, database_backup=plan.label)
+    manifest = build_manifest(run.inventory, states, instances, database_backup=plan.label)
     if states.missing:
         known = read_from(run, controller, compute_ids, name="compute nodes")
         manifest = replace(manifest, compute_ids={**known, **manifest.compute_ids})
@@ -176,23 +173,8 @@ def _prepare_store(run: Run, store: Store, contents: StoreContents, identity: Id
     expire_backups(run, store, origin=identity.origin)
 
 
-def _choose_disks(run: Run, store: Store, controller: str) -> tuple[Sequence[CloudResource], dict[str, str]]:
-    """Return all resources, and the disks to save, each with its owner in words."""
-    projects = cloud_settings(run.inventory, BackupSettings).projects
-    existing = read_from(run, store.manager, describe_disks, name="Ceph")
-    contents = read_from(run, controller, cloud_contents, name="resources")
-    selected = contents.select_resources(projects)
-    run.warn(contents.project_warnings(projects))
-    for disk in unknown_disks(contents.resources, existing):
-        run.warn([f"Not saved, because the cloud does not know it: {disk}. {unknown_disk_advice(disk, existing)}"])
-    if left_out := [str(resource) for resource in contents.resources if resource not in selected]:
-        run.explain([f"'site_backup: projects' leaves out: {shorten_list(left_out)}."])
-    disks = {disk: str(resource) for resource in selected for disk in resource.disks(existing)}
-    return contents.resources, disks
-
-
 def build_manifest(
-    inventory: Inventory, states: Mapping[str, HostState], resources: Sequence[CloudResource], *, database_backup: str
+    inventory: Inventory, states: Mapping[str, HostState], instances: dict[str, str], *, database_backup: str
 ) -> Manifest:
     """Describe the hosts as a restore expects them. `save_manifest` adds the parts."""
     mounts = {}
@@ -204,7 +186,7 @@ def build_manifest(
         controller=get_topology(inventory).controller,
         compute_ids={host: state.compute_id for host, state in states.items() if state.compute_id},
         mounts=mounts,
-        instances={resource.id: resource.host for resource in resources if resource.host},
+        instances=instances,
     )
 
 

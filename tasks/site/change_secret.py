@@ -14,7 +14,6 @@ from nornir_stack.tasks.openstack.door import (
     CLOUD,
     CLOUD_CEPH,
     OPENSTACK_HOSTS,
-    apply_new_secret,
     check_secret_change,
     cloud_secret,
     get_topology,
@@ -43,7 +42,7 @@ def change_secret(run: Run) -> None:
     run.refuse(shared_file_blockers(run.inventory, file))
     run.refuse(ceph_secret_blockers(run.inventory, file))
     is_continued = _is_continued(topology.secret)
-    parts = check_secret_change(run, Secret(f"file:{_old_file(file)}") if is_continued else None)
+    change = check_secret_change(run, Secret(f"file:{_old_file(file)}") if is_continued else None)
     has_ceph = bool(CLOUD_CEPH.resolve(run.inventory))
     if has_ceph and not is_continued:
         check_ceph_key_change(run)
@@ -56,7 +55,7 @@ def change_secret(run: Run) -> None:
         return
     if has_ceph:
         run.include(change_ceph_keys())
-    apply_new_secret(run, parts)
+    change.apply(run)
     renew_store_access(run)
     run.stage("old secret", [remove_old_secret], CLOUD)
     if is_continued:

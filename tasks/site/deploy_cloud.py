@@ -14,10 +14,8 @@ from nornir_stack.tasks.openstack.door import (
     prepare_cloud,
     prepare_cloud_hosts,
     refuse_lost_controllers,
-    require_openstack_systems,
 )
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
-from nornir_stack.tasks.site.machines.requirements import check_machines
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, deploy_machines
 
 SITE_HOSTS = ((HYPERVISORS | OPENSTACK_HOSTS | CLOUD_CEPH) - VMS) | CLOUD  # the VMs may not exist yet
@@ -46,10 +44,7 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
 
 def check_site(run: Run, confirm: str) -> list[str]:
     """Refuse hosts and settings that would stop the deployment. Return the machines that cannot try KVM yet."""
-    # The VMs may not exist yet. `openstack.deploy` checks them later.
-    require_openstack_systems(run, (HYPERVISORS | OPENSTACK_HOSTS) - VMS)
-    untried_kvm = check_machines(run)
-    check_cloud(run)
+    untried_kvm = check_cloud(run)
     if CLOUD_CEPH.resolve(run.inventory) and not (CLOUD_CEPH & VMS).resolve(run.inventory):
         check_ceph_disks(run, confirm)
     return untried_kvm

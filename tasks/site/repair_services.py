@@ -2,7 +2,7 @@
 
 from nornir_stack import OpenStackClient, Run, chain
 from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, repair_units
-from nornir_stack.tasks.site.machines.pause import read_pause
+from nornir_stack.tasks.site.status import read_pause
 
 
 @chain("site.repair_services", hosts=CLOUD_HOSTS, needs=[OpenStackClient])

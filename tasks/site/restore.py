@@ -11,20 +11,11 @@ from nornir_stack.tasks.openstack.door import (
     CLOUD_DB,
     COMPUTE,
     CONTROLLER,
-    CloudResource,
-    cloud_contents,
-    complete_instances,
+    CloudRestore,
     convert_restored_cloud,
-    create_cloud_pools,
     deploy_declared_services,
-    describe_disks,
+    finish_restore,
     get_topology,
-    read_guests,
-    reboot_failed_instances,
-    reconcile_databases,
-    reset_cloud_clients,
-    restore_compute_identity,
-    steps_after_restore,
 )
 from nornir_stack.tasks.site.backups.catalog import DATABASES, DISK, FILES, Backup, Manifest, choose_backup, describe_backup
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
@@ -44,12 +35,10 @@ from nornir_stack.tasks.site.backups.integrity import (
     loss_problems,
     refuse_with_alternative,
 )
-from nornir_stack.tasks.site.backups.resources import lost_resources
 from nornir_stack.tasks.site.backups.restore_plan import (
     alive_blockers,
     begun_label,
     host_blockers,
-    loss_warnings,
     missing_host_warnings,
     mixed_backup_blockers,
     stopped_warnings,
@@ -107,7 +96,6 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
     else:
         _restore_data(run, states, chosen, manifest)
     deploy_declared_services(run)
-    complete_instances(run, manifest.controller)
     _check_resources(run, manifest)
     run.stage("mark as complete", [unmark_restore], SAVED_HOSTS)
     run.conclude(f"The cloud is restored from the backup {chosen.label}. Run site.backup when you have checked it.")
@@ -156,20 +144,19 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     """Put disks, files and databases in place, and let them agree with what has survived, before any service starts."""
     inventory = run.inventory
     survivors = [host for host in COMPUTE.resolve(inventory) if states[host].has_survived]
-    # Once nova-compute has stopped, an idle libvirtd ends, and forgets why a guest is off.
-    guests = read_guests(run, survivors)
+    cloud = CloudRestore.read(run, survivors)
     open_store(run, SAVED_HOSTS)
     empty = [host for host, state in states.items() if not state.has_survived and state.restore_phase in {"", BEGUN}]
     # Before the first disk, so that a later run cannot add the disks of another backup.
     run.stage("mark as begun", [bind(mark_restore, label=backup.label, phase=BEGUN)], hosts(*empty))
-    create_cloud_pools(run)
+    cloud.create_pools(run)
     run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(get_store(inventory).manager))
     for host, uuid in manifest.compute_ids.items():
         if host in empty and FILES + host not in backup.parts:  # it was down during the backup
-            run.stage(f"identity of {host}", [bind(restore_compute_identity, uuid=uuid)], hosts(host))
+            cloud.restore_identity(run, host, uuid)
     has_files = bind(mark_restore, label=backup.label, phase=HAS_FILES)
     run.stage("files", [bind(restore_files, parts=backup.parts), has_files], hosts(*empty))
-    reset_cloud_clients(run, survivors)
+    cloud.reset_clients(run)
 
     member = CLOUD_DB.resolve(inventory)[0]
     run.stage("fetch databases", [bind(fetch_databases, snapshot=backup.parts[DATABASES])], hosts(member))
@@ -177,7 +164,7 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     convert_restored_cloud(run)
     deploy_databases(run)
     controller = next(host for host in CONTROLLER.resolve(inventory) if FILES + host in backup.parts)
-    reconcile_databases(run, controller, guests, survivors)
+    cloud.reconcile(run, controller)
     run.stage("mark databases", [bind(mark_restore, label=backup.label, phase=HAS_DATABASES)], CONTROLLER)
 
 
@@ -188,28 +175,18 @@ def _restore_databases(run: Run, label: str) -> None:
 
 def _check_resources(run: Run, manifest: Manifest) -> None:
     """Compare the restored databases with Ceph and with the compute nodes, and start what Nova could not."""
-    inventory = run.inventory
-    contents = read_from(run, get_topology(inventory).controller, cloud_contents, name="resources")
-    disks = read_from(run, get_store(inventory).manager, describe_disks, name="Ceph")
-    run.warn(missing_host_warnings(manifest, SAVED_HOSTS.resolve(inventory)))
-    run.warn(loss_warnings(contents.resources, disks))
-
-    lost = lost_resources(contents.resources, disks)
-    expected = [resource for resource in contents.resources if resource.is_active and resource not in lost]
-    if expected:
-        start = bind(reboot_failed_instances, ids=[instance.id for instance in expected])
-        run.stage("start instances", [start], CLOUD)
+    run.warn(missing_host_warnings(manifest, SAVED_HOSTS.resolve(run.inventory)))
+    expected = finish_restore(run, ceph_host=get_store(run.inventory).manager)
     wait = bind(wait_for_instances, expected=expected).with_timeout(_START_SECONDS + _READ_SECONDS)
     states = run.read(wait, COMPUTE, name="instances", allow_missing=True)
     run.warn(stopped_warnings(expected, states))
-    run.warn(steps_after_restore(inventory))
     run.explain([f"A host that was empty has its old /etc in {OLD_SYSTEM}, for anything that you had added by hand."])
 
 
-def wait_for_instances(task: Task, *, expected: Sequence[CloudResource]) -> Result[HostState]:
+def wait_for_instances(task: Task, *, expected: Mapping[str, str]) -> Result[HostState]:
     """Wait until those of these instances run that belong to this compute node. Return its state, even if they do not."""
     node = Node(task)
-    own = {instance.id for instance in expected if instance.host == node.name}
+    own = {uuid for uuid, host in expected.items() if host == node.name}
     state = node.wait_until(
         "the instances run",
         lambda: host_state(task).value,

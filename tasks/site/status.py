@@ -4,10 +4,10 @@ import time
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, Run, UsageError, bind, chain
+from nornir_stack import Node, OpenStackClient, Result, Run, UsageError, bind, chain
+from nornir_stack.tasks.maintenance.door import find_maintenance_pause
 from nornir_stack.tasks.monitoring.door import MONITORING
-from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_HOSTS, report_cloud_status
-from nornir_stack.tasks.site.machines.pause import read_pause
+from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_HOSTS, RESTORE_MARKER, report_cloud_status
 from nornir_stack.tasks.system.door import write_textfile
 
 
@@ -36,3 +36,11 @@ def write_metrics(task: Task, *, folder: str, works: bool, is_complete: bool) ->
     values = {"works": works, "complete": is_complete, "status_timestamp_seconds": time.time()}
     text = "".join(f"nornir_stack_cloud_{name} {int(value)}\n" for name, value in values.items())
     write_textfile(node, folder, "cloud.prom", text)
+
+
+def read_pause(task: Task) -> Result[str]:
+    """Show which chain ends the restore, the reboot or the shutdown of this host, if it is in one."""
+    node = Node(task)
+    if node.file_state(RESTORE_MARKER):
+        return node.result("site.restore")
+    return node.result(find_maintenance_pause(task))

@@ -83,7 +83,7 @@ class Cloud:
         backup, restore = (import_module(f"nornir_stack.tasks.site.{name}") for name in ("backup", "restore"))
         for name in ("check_saved_cloud", "require_space"):
             monkeypatch.setattr(backup, name, lambda *_: None)
-        monkeypatch.setattr(backup, "_choose_disks", lambda *_: ((), {}))
+        monkeypatch.setattr(backup, "choose_disks", lambda *_, **__: ({}, {}))
         monkeypatch.setattr(backup, "plan_embedded_backup", self.plan_databases)
         monkeypatch.setattr(backup, "time", SimpleNamespace(time=lambda: self.began - self.age * DAY))
         monkeypatch.setattr(restore, "check_site", lambda *_: None)

@@ -343,7 +343,7 @@ dangerous:
       "archive_policy: no filter: step not in wanted": It only changes the diff in the report.
       "archive_policy: no filter: step not in old": It only changes the diff in the report.
       "archive_policy: no filter: policy.label == label (2)": It only changes the returned value, after the change.
-  tasks/site/machines/requirements.py:
+  tasks/openstack/installation/machine_requirements.py:
     danger: Refuses machines that do not suit the inventory.
     tests: [tests/unit/site/test_deploy_cloud_guards.py, tests/unit/site/test_deploy_cloud_machines.py]
   tasks/openstack/hosts/systems.py:

@@ -26,7 +26,7 @@ from nornir_stack.tasks.maintenance.patching.state import PatchState
 from nornir_stack.tasks.maintenance.patching.upgrade_host import upgrade_packages
 from nornir_stack.tasks.maintenance.resume import left_out_blockers
 from nornir_stack.tasks.maintenance.roles import upkeep_in
-from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, COMPUTE, cloud_clusters, empty_nodes, full_redundancy, plan_nodes
+from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, CLOUD_UPKEEP, COMPUTE, empty_nodes, full_redundancy, plan_nodes
 
 
 def reboot_in_turn(
@@ -89,7 +89,7 @@ def plan_turn(run: Run, machine: str, before: Survey[PatchState], clusters: Sequ
     nodes = plan_nodes(run, names, may_migrate=True)
     outage = replace(plan_outage(machine, vms, nodes, inventory), in_turn=True, disabled_nodes=nodes.enabled)
     stopping = [*outage.hosts, *outage.instance_hosts]
-    own_clusters = [cluster for cluster in clusters if cluster not in cloud_clusters(inventory)]
+    own_clusters = [cluster for cluster in clusters if cluster not in CLOUD_UPKEEP.clusters(inventory)]
     if blockers := majority_blockers(stopping, inventory) + own_cluster_blockers(stopping, inventory, own_clusters):
         raise RefusedError(f"It cannot stop alone, because {'; '.join(blockers)}. {BY_HAND.format(machine)}")
     blockers = [

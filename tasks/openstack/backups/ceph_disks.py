@@ -1,8 +1,6 @@
 """The disks of the cloud as Ceph has them, and the commands that remove one."""
 
 import json
-import shlex
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from nornir.core.task import Task
@@ -53,14 +51,3 @@ def parse_disks(text: str, pool: str) -> dict[str, Disk]:
         if row["protected"] == "true":
             disks[name].protected.append(row["snapshot"])
     return disks
-
-
-def unknown_disk_advice(name: str, disks: Mapping[str, Disk]) -> str:
-    """Say how to copy a disk, and how to remove it without harm to its clones."""
-    steps = [["rbd", "flatten", clone] for clone, disk in disks.items() if disk.parent == name]
-    steps += [["rbd", "snap", "unprotect", f"{name}@{snapshot}"] for snapshot in disks[name].protected]
-    if disks[name].snapshots:
-        steps.append(["rbd", "snap", "purge", name])
-    steps.append(["rbd", "remove", name])
-    copy = shlex.join(["rbd", "export", name, f"{name.partition('/')[2]}.img"])
-    return f"On a host of Ceph, copy it with `{copy}`, or remove it with `{' && '.join(map(shlex.join, steps))}`."

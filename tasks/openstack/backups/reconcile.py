@@ -133,11 +133,6 @@ def free_allocations(task: Task, *, instances: Sequence[str]) -> None:
     sql.change(_FORGET, tuple(instances), description="remove these instances from Placement", idempotent=True)
 
 
-def complete_instances(run: Run, controller: str) -> None:
-    """Do what needs the running services: bind the ports of the instances, and count their resources."""
-    run.stage("ports and resources", [bind_ports, count_resources], hosts(controller))
-
-
 def bind_ports(task: Task) -> None:
     """Bind the ports of each instance to its node, and tell Nova of them."""
     node = Node(task)

@@ -13,15 +13,19 @@ from nornir_stack.tasks.openstack.cinder.iscsi_initiator import require_distinct
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
-from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, SUITE
+from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, SUITE, require_systems
+from nornir_stack.tasks.openstack.installation.machine_requirements import check_machines
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, Topology, get_topology
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, HypervisorSettings, VmSettings, machine_of, tied_network_blockers
 
 
-def check_cloud(run: Run) -> None:
-    """Refuse settings and existing hosts that would stop the installation. The VMs may not exist yet."""
+def check_cloud(run: Run) -> list[str]:
+    """Refuse machines and settings that would stop the installation. Return the machines that cannot try KVM yet."""
+    # The VMs may not exist yet. `openstack.deploy` checks them later.
+    require_systems(run, (HYPERVISORS | OPENSTACK_HOSTS) - VMS)
+    untried_kvm = check_machines(run)
     inventory = run.inventory
     cloud_settings(inventory, NeutronSettings)  # wrong settings raise here, before the first change
     topology = get_topology(inventory)
@@ -34,6 +38,7 @@ def check_cloud(run: Run) -> None:
     refuse_other_shape(run, CONTROLLER - _new_control_vms(run))
     if topology.uses_iscsi:
         require_distinct_initiators(run, COMPUTE - VMS)
+    return untried_kvm
 
 
 def suite_blockers(inventory: Inventory) -> list[str]:

@@ -1,6 +1,7 @@
 """Give all services the passwords and certificates of a new secret."""
 
 from collections.abc import Collection
+from dataclasses import dataclass
 
 from nornir.core.task import Task
 
@@ -22,8 +23,25 @@ from nornir_stack.tasks.openstack.topology import CONTROLLER, Topology, get_topo
 from nornir_stack.tasks.system.door import restart_unit
 
 
-def check_secret_change(run: Run, old_secret: Secret | None) -> set[str]:
-    """Refuse a cloud that cannot be deployed again. Return its `optional_parts`. `old_secret` is that before an interrupted change."""
+@dataclass(frozen=True)
+class SecretChange:
+    """A cloud that can get a new secret. `parts` are its `optional_parts`."""
+
+    parts: Collection[str]
+
+    def apply(self, run: Run) -> None:
+        """Deploy the services again with the secret of the inventory, and end all tokens."""
+        run.stage("record", [record_secret], CONTROLLER)
+        run.include(deploy_openstack(horizon="dashboard" in self.parts))
+        if "S3" in self.parts:
+            run.include(deploy_s3())
+        _end_tokens(run, get_topology(run.inventory))
+        if "S3" in self.parts:  # its filter keeps its own token until that expires, whatever Keystone answers
+            configure_proxies(run, bind(restart_unit, unit=PROXY_UNITS[0]))
+
+
+def check_secret_change(run: Run, old_secret: Secret | None) -> SecretChange:
+    """Refuse a cloud that cannot be deployed again. `old_secret` is that before an interrupted change."""
     run.refuse(skipped_cloud_blockers(run.inventory))
     require_systems(run, OPENSTACK_HOSTS)
     refuse_other_shape(run)
@@ -32,18 +50,7 @@ def check_secret_change(run: Run, old_secret: Secret | None) -> set[str]:
     else:
         run.read(bind(check_secret, old_secrets=(old_secret,)), CONTROLLER, name="controller").require_all()
     parts = run.read(optional_parts, OPENSTACK_HOSTS, name="parts").require_all()
-    return set().union(*parts.values())
-
-
-def apply_new_secret(run: Run, parts: Collection[str]) -> None:
-    """Deploy the services again with the secret of the inventory, and end all tokens. `parts` are from `check_secret_change`."""
-    run.stage("record", [record_secret], CONTROLLER)
-    run.include(deploy_openstack(horizon="dashboard" in parts))
-    if "S3" in parts:
-        run.include(deploy_s3())
-    _end_tokens(run, get_topology(run.inventory))
-    if "S3" in parts:  # its filter keeps its own token until that expires, whatever Keystone answers
-        configure_proxies(run, bind(restart_unit, unit=PROXY_UNITS[0]))
+    return SecretChange(set().union(*parts.values()))
 
 
 def _end_tokens(run: Run, topology: Topology) -> None:

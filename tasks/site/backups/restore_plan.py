@@ -3,13 +3,9 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from nornir_stack.tasks.openstack.door import CephDisk, CloudResource, unknown_disk_advice
 from nornir_stack.tasks.site.backups.catalog import SYSTEM, Backup, Manifest
 from nornir_stack.tasks.site.backups.host_state import HostState
-from nornir_stack.tasks.site.backups.resources import lost_resources, unknown_disks
 from nornir_stack.text import join_words, shorten_list
-
-_DELETE = {"image": "image delete", "volume": "volume delete --purge", "instance": "server delete"}
 
 
 def alive_blockers(states: Mapping[str, HostState], core: Collection[str]) -> list[str]:
@@ -65,25 +61,10 @@ def missing_host_warnings(manifest: Manifest, declared: Collection[str]) -> list
     ]
 
 
-def loss_warnings(resources: Sequence[CloudResource], disks: Mapping[str, CephDisk]) -> list[str]:
-    """Name what the restored cloud lists but Ceph does not have, and the opposite."""
-    warnings = [
-        f"Not restored: the {resource} ({resource.id}), because the backup does not have its disk."
-        f" Run `openstack {_DELETE[resource.kind]} {resource.id}`."
-        for resource in lost_resources(resources, disks)
-    ]
-    for disk in unknown_disks(resources, disks):
-        warning = f"The restored cloud does not know the disk {disk}."
-        if disk.startswith("images/"):
-            warning += " If an instance was shelved after the backup, this image may be the only copy of its newer data."
-        warnings.append(f"{warning} {unknown_disk_advice(disk, disks)}")
-    return warnings
-
-
-def stopped_warnings(expected: Sequence[CloudResource], states: Mapping[str, HostState]) -> list[str]:
+def stopped_warnings(expected: Collection[str], states: Mapping[str, HostState]) -> list[str]:
     """Name the instances that ran at the time of the backup and do not run now."""
     running = {uuid for state in states.values() for uuid in state.running}
-    stopped = [instance.id for instance in expected if instance.id not in running]
+    stopped = [uuid for uuid in expected if uuid not in running]
     if not stopped:
         return []
     return [f"These instances have not started: {shorten_list(stopped)}. Try: openstack server reboot --hard ID"]

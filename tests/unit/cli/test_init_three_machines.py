@@ -13,11 +13,11 @@ from nornir_stack.cli.main import main
 from nornir_stack.inventory import host_rows, load, networks_of
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
+from nornir_stack.tasks.openstack.installation.machine_requirements import virtual_ip_blockers
 from nornir_stack.tasks.openstack.installation.preflight import growth_blockers
 from nornir_stack.tasks.openstack.security.certificates import permitted_names
 from nornir_stack.tasks.openstack.swift.rings import get_layout, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
-from nornir_stack.tasks.site.machines.requirements import virtual_ip_blockers
 from nornir_stack.tasks.vm.deploy_uplinks import plan_isolation
 from nornir_stack.tasks.vm.hypervisor.network_check import MachineNetwork, network_blockers
 from nornir_stack.tasks.vm.settings import VmSettings

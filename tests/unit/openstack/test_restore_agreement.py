@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from nornir_stack.tasks.openstack.backups.ceph_disks import Disk, parse_disks, unknown_disk_advice
+from nornir_stack.tasks.openstack.backups.ceph_disks import Disk, parse_disks
+from nornir_stack.tasks.openstack.backups.compare_disks import loss_warnings, unknown_disk_advice
 from nornir_stack.tasks.openstack.backups.guests import _READ, GuestPort, GuestVolume, parse_guests, tap_name
 from nornir_stack.tasks.openstack.backups.plan.agreement import plan_agreement, twin_blockers
 from nornir_stack.tasks.openstack.backups.plan.changes import Changes, NewPort, NewSnapshot, NewVolume
 from nornir_stack.tasks.openstack.backups.plan.ports import report_new_ports
 from nornir_stack.tasks.openstack.backups.records import Attachment, BlockDevice, Network, Records, Snapshot, Volume
-from nornir_stack.tasks.site.backups.restore_plan import loss_warnings
 from tests import ROOT
 from tests.unit.openstack.survivors import TINY, guest, instance
 from tests.unit.script_shell import Shell

@@ -7,8 +7,8 @@ import pytest
 
 from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.openstack.declared.nova_settings import GlanceImage, NovaSettings
+from nornir_stack.tasks.openstack.installation.machine_requirements import hostname_blockers
 from nornir_stack.tasks.openstack.installation.steps import image_file_blockers
-from nornir_stack.tasks.site.machines.requirements import hostname_blockers
 from nornir_stack.tasks.vm.hypervisor.capacity import Reservation
 from nornir_stack.tasks.vm.hypervisor.cloud_machines import missing_vm_blockers
 from nornir_stack.tasks.vm.hypervisor.hardware import Hardware, hardware_blockers

@@ -11,7 +11,7 @@ import pytest
 from nornir_stack import hosts
 from nornir_stack.inventory import load
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
-from nornir_stack.tasks.site.machines.space import _READ, read_space, space_blockers, space_warnings
+from nornir_stack.tasks.openstack.installation.free_space import _READ, read_space, space_blockers, space_warnings
 from nornir_stack.tasks.vm.hypervisor.network_check import MachineNetwork, network_blockers, new_public_addresses
 from tests.unit.cli.clouds import init_cloud
 

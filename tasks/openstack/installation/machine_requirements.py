@@ -9,8 +9,8 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, Run, Selector, Survey, settings_of
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.door import UplinkSettings
-from nornir_stack.tasks.openstack.door import CLOUD_CEPH, COMPUTE, NETWORK, get_topology
-from nornir_stack.tasks.site.machines.space import read_space, space_blockers, space_warnings
+from nornir_stack.tasks.openstack.installation.free_space import read_space, space_blockers, space_warnings
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK, get_topology
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, check_hardware, check_networks
 
 
