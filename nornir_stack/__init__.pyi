@@ -41,7 +41,6 @@ from .errors import HostKeyError as HostKeyError
 from .errors import InventoryError as InventoryError
 from .errors import LaterFormatError as LaterFormatError
 from .errors import LibvirtError as LibvirtError
-from .errors import LockedError as LockedError
 from .errors import NornirStackError as NornirStackError
 from .errors import OutputTooLongError as OutputTooLongError
 from .errors import RefusedError as RefusedError
@@ -64,6 +63,7 @@ from .http_probe import probe_port as probe_port
 from .inventory import load as load
 from .lab import Lab as Lab
 from .lab import lab_of_inventory as lab_of_inventory
+from .lock_held_error import LockedError as LockedError
 from .node import Node as Node
 from .node.dry_run_steps import continues_dry_run as continues_dry_run
 from .node.login_checks import checked_by_login as checked_by_login

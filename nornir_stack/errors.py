@@ -1,4 +1,4 @@
-"""The errors of nornir_stack. Those that carry a value are next to it: in commands.py and reports/report.py."""
+"""The errors of nornir_stack. Those that carry a value are next to it: in commands.py, lock_held_error.py and reports/report.py."""
 
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
@@ -208,19 +208,3 @@ class CancelledError(NornirStackError):
 
 class StoppedError(NornirStackError):
     """A chain function cannot continue, because a step failed or the run was interrupted. The report has the reason."""
-
-
-class LockedError(NornirStackError):
-    """Another run has the lock.
-
-    Args:
-        where: What is locked.
-        holder: One line about the other run: its user, its machine, its start.
-        host: The host whose lock `nornir-stack lock` can show and break.
-    """
-
-    def __init__(self, where: str, holder: str, *, host: str = "") -> None:
-        advice = f" See `nornir-stack lock show {host}`. If that run is dead, use `nornir-stack lock break {host}`."
-        super().__init__(f"{where} is locked by {holder}.{advice if host else ''}")
-        self.where = where
-        self.holder = holder

@@ -32,7 +32,7 @@ from nornir_stack.inventory.common_keys import CommonData, DefaultsData, GroupDa
 from nornir_stack.inventory.connection_options import EXTRAS
 from nornir_stack.inventory.hosts_and_groups import ConnectionEntry
 from nornir_stack.inventory.hosts_and_groups import Entry as InventoryEntry
-from nornir_stack.inventory.networks import Network
+from nornir_stack.inventory.network_settings import Network
 from nornir_stack.inventory.roles import EVERYONE, known_roles
 from nornir_stack.signatures import without_alias
 from nornir_stack.tasks.system import supported_systems as support
@@ -75,6 +75,7 @@ _TOPICS = {
     "errors": "Errors",
 }
 _SAME_TOPIC = {
+    "lock_held_error": "errors",
     "http_probe": "connections",
     "execution.chain_parts": "chains",
     "reports.report": "results",

@@ -19,7 +19,7 @@ from nornir_stack.remote_files.states import FileState
 
 @dataclass(frozen=True)
 class Slot:
-    """The slot of a host among those that work at the same time. See `execution.slots`.
+    """The slot of a host among those that work at the same time. See `execution.parallel_limit`.
 
     Attributes:
         leave: Call this if the host does not answer a new connection. Another host then begins.

@@ -7,13 +7,14 @@ from nornir.core.configuration import Config
 from nornir.core.inventory import Host
 
 from nornir_stack.changes.run_state import RunState
-from nornir_stack.cli.common import open_inventory
+from nornir_stack.cli.open_inventory import open_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.connections import get_shell
-from nornir_stack.errors import LockedError, NornirStackError
+from nornir_stack.errors import NornirStackError
 from nornir_stack.execution import locks
 from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.placement import placement_of
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.selection.selectors import has_shell, hosts
 
 

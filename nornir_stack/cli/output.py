@@ -9,7 +9,8 @@ from functools import partial
 from pathlib import Path
 
 from nornir_stack import exit_codes
-from nornir_stack.errors import LockedError, UsageError
+from nornir_stack.errors import UsageError
+from nornir_stack.lock_held_error import LockedError
 lazy from nornir_stack.redaction.masking import redact
 
 PRIVATE = 0o600  # of reports, which show the configuration of hosts

@@ -9,7 +9,7 @@ from nornir_stack.errors import UsageError
 from nornir_stack.execution import history
 from nornir_stack.paths import state_folder
 from nornir_stack.text import did_you_mean
-lazy from nornir_stack.cli.formats import format_report
+lazy from nornir_stack.cli.report_formats import format_report
 lazy from nornir_stack.reports.history_pages import build_pages
 lazy from nornir_stack.reports.html import render_page
 lazy from nornir_stack.reports.progress import PlainProgress

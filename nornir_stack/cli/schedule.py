@@ -17,7 +17,7 @@ from signal import SIGKILL, SIGTERM
 from nornir.core.inventory import Inventory
 
 from nornir_stack import exit_codes
-from nornir_stack.cli.common import require_inventory
+from nornir_stack.cli.open_inventory import require_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.run.quiet import Outcome, program_path, run_once
 from nornir_stack.errors import UsageError

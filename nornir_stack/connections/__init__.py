@@ -18,7 +18,8 @@ from nornir_stack.changes.watching import WatchedConnections, watched
 from nornir_stack.commands import command
 from nornir_stack.connections.passwords import hide_passwords
 from nornir_stack.connections.routes import Jump, find_jump_hosts, jump_hosts_of, learned_keys_file
-from nornir_stack.errors import ConnectError, LockedError, NornirStackError, TimedOutError, UsageError
+from nornir_stack.errors import ConnectError, NornirStackError, TimedOutError, UsageError
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.selection.selectors import has_shell
 lazy from nornir_stack.connections.shell.connection import ShellConnection
 

@@ -9,17 +9,18 @@ from nornir.core import Nornir
 
 from nornir_stack.changes.run_state import Answers, RunState
 from nornir_stack.connections.passwords import hide_inventory_passwords
-from nornir_stack.errors import LockedError, NornirStackError, UsageError
+from nornir_stack.errors import NornirStackError, UsageError
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_parts import ChainData, Stage, batches
 from nornir_stack.execution.chain_run import ChoosesSteps, run_chain
 from nornir_stack.execution.history import new_run
 from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.host_tasks import format_error
-from nornir_stack.execution.nesting import IS_IN_RUN, require_no_outer_run
+from nornir_stack.execution.nested_runs import IS_IN_RUN, require_no_outer_run
 from nornir_stack.execution.requirements import require_installed
 from nornir_stack.execution.run_context import RunContext
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.results.events import Emitter, Listener
 from nornir_stack.results.report_data import unreached_hosts

@@ -16,7 +16,8 @@ from nornir.core.configuration import Config
 from nornir.core.inventory import Host, Inventory
 
 from nornir_stack.connections import acquire_lock, release_lock
-from nornir_stack.errors import CancelledError, LockedError, NornirStackError
+from nornir_stack.errors import CancelledError, NornirStackError
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.paths import state_folder
 from nornir_stack.selection.selectors import has_shell
 

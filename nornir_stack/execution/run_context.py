@@ -9,11 +9,12 @@ from dataclasses import dataclass, field, replace
 from nornir.core import Nornir
 
 from nornir_stack.changes.run_state import RunState
-from nornir_stack.errors import CancelledError, LockedError, UsageError
+from nornir_stack.errors import CancelledError, UsageError
 from nornir_stack.execution.group_locks import GroupLocks
 from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.placement import placement_of
 from nornir_stack.execution.processors import isolate_errors
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.results.events import Emitter
 from nornir_stack.results.report_data import StageReport
 from nornir_stack.selection.selectors import Selector

@@ -17,17 +17,18 @@ from nornir_stack.changes.deadlines import Deadline, deadline_of
 from nornir_stack.changes.log import Change
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.changes.turns import Turns
-from nornir_stack.errors import CancelledError, DryRunUnknownError, LockedError
+from nornir_stack.errors import CancelledError, DryRunUnknownError
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_parts import require_task
 from nornir_stack.execution.checks import give_turns
 from nornir_stack.execution.host_runner import MAX_WORKERS, HostRunner
 from nornir_stack.execution.host_tasks import call_with_changes, innermost_error, list_results, mark_as_unknown, task_report
-from nornir_stack.execution.nesting import require_no_outer_run
+from nornir_stack.execution.nested_runs import require_no_outer_run
 from nornir_stack.execution.run_context import RunContext
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
 from nornir_stack.execution.subtasks import accepts_dry_run
 from nornir_stack.execution.threads import DeadlineRunner
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.node.unfinished_writes import call_task
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.results.events import Emitter

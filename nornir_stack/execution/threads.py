@@ -20,8 +20,8 @@ from nornir_stack.changes.turns import Turns
 from nornir_stack.changes.watching import FORBIDS_CHANGES
 from nornir_stack.connections import interrupt_command, watch_connections
 from nornir_stack.errors import CancelledError, TimedOutError, UsageError
-from nornir_stack.execution.nesting import IS_IN_RUN, NESTED_RUN
-from nornir_stack.execution.slots import Slots
+from nornir_stack.execution.nested_runs import IS_IN_RUN, NESTED_RUN
+from nornir_stack.execution.parallel_limit import Slots
 from nornir_stack.execution.subtasks import DrySubtasks
 
 _POLL_INTERVAL = 0.2  # seconds until a deadline or an interruption is noticed. Results wake the waiting thread immediately

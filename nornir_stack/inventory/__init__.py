@@ -3,7 +3,8 @@
 from nornir_stack.connections.routes import learned_keys_file
 from nornir_stack.inventory.declared_secrets import environment_secrets
 from nornir_stack.inventory.loader import LoadedInventory, load
-from nornir_stack.inventory.networks import Network, Pool, networks_of, read_networks, reserved_addresses
+from nornir_stack.inventory.network_settings import Network, Pool, reserved_addresses
+from nornir_stack.inventory.networks import networks_of, read_networks
 from nornir_stack.inventory.roles import addresses_of, declared_by, declared_names, service_address
 from nornir_stack.inventory.yaml_source import Problem
 lazy from nornir_stack.inventory.show import HostRow, host_rows

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from itertools import pairwise
 
-from nornir_stack.inventory.networks import Network, Pool, reserved_addresses
+from nornir_stack.inventory.network_settings import Network, Pool, reserved_addresses
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ from pydantic.json_schema import GenerateJsonSchema
 from nornir_stack.inventory.common_keys import DefaultsData, GroupData, HostData
 from nornir_stack.inventory.connection_options import EXTRAS
 from nornir_stack.inventory.hosts_and_groups import ConnectionEntry, DefaultsEntry, Entry
-from nornir_stack.inventory.networks import Network
+from nornir_stack.inventory.network_settings import Network
 from nornir_stack.inventory.roles import EVERYONE, known_roles
 
 SCHEMA_FILE = ".schema.json"  # in the folder of the inventory. The first line of each YAML file names it

@@ -15,10 +15,10 @@ from nornir.core.state import GlobalState
 from nornir_stack.connections.passwords import hide_inventory_passwords
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import InventoryError
-from nornir_stack.inventory.address_checks import check_addresses
 from nornir_stack.inventory.checks import check_empty_logins, check_hostnames, check_names, check_settings
 from nornir_stack.inventory.common_keys import check_data, data_keys
 from nornir_stack.inventory.declared_secrets import check_declared_secrets, hide_declared_secrets
+from nornir_stack.inventory.host_address_checks import check_addresses
 from nornir_stack.inventory.hosts_and_groups import (
     FILE_NAMES,
     DataKeys,
@@ -30,7 +30,8 @@ from nornir_stack.inventory.hosts_and_groups import (
     read_sources,
 )
 from nornir_stack.inventory.misplaced_logins import check_misplaced_logins
-from nornir_stack.inventory.networks import Network, read_networks
+from nornir_stack.inventory.network_settings import Network
+from nornir_stack.inventory.networks import read_networks
 from nornir_stack.inventory.nornir_config import ConfigError, ConfigFile
 from nornir_stack.inventory.plain_secrets import check_plain_secrets
 from nornir_stack.inventory.problems import ProblemList

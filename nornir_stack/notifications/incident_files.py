@@ -7,7 +7,8 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from nornir_stack.errors import LockedError, NornirStackError
+from nornir_stack.errors import NornirStackError
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.notifications.problems import Incident
 from nornir_stack.paths import state_folder
 from nornir_stack.stored_formats import StoredFormat

@@ -8,8 +8,8 @@ from typing import Any
 
 from nornir_stack.reports.html import render_fragment
 from nornir_stack.reports.is_notebook import note_shown
-from nornir_stack.reports.partial import PartialReport
 from nornir_stack.reports.report import Interrupted, Report
+from nornir_stack.reports.running_report import PartialReport
 from nornir_stack.reports.summary import plain_summary_line
 from nornir_stack.results.events import Event, Listener
 

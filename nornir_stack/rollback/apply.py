@@ -11,7 +11,6 @@ from nornir_stack.connections.command_log import send_logged
 from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.errors import (
     ConnectError,
-    LockedError,
     NornirStackError,
     RefusedError,
     RollbackError,
@@ -19,6 +18,7 @@ from nornir_stack.errors import (
     TimedOutError,
     UsageError,
 )
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.node import Node
 from nornir_stack.node.commands import WatchedShell
 from nornir_stack.paths import ROLLBACK_FOLDER

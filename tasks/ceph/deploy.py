@@ -17,7 +17,7 @@ from nornir_stack.tasks.ceph.osds.create import host_storage, osds
 from nornir_stack.tasks.ceph.osds.plan import HostStorage, check_storage, list_disks_to_wipe, undeclared_osd_warnings
 from nornir_stack.tasks.ceph.pools import raise_copies
 from nornir_stack.tasks.ceph.settings import CEPH, COPY_SECONDS, ceph_hosts, count_copies
-from nornir_stack.tasks.ceph.users.identity import derive_uuid
+from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid
 from nornir_stack.tasks.system.door import synchronize_clocks
 
 

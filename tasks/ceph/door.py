@@ -17,22 +17,15 @@ lazy from nornir_stack.tasks.ceph.health.problems import (
 lazy from nornir_stack.tasks.ceph.health.state import CephState, cluster_state as ceph_state
 lazy from nornir_stack.tasks.ceph.pools import pool as ceph_pool
 lazy from nornir_stack.tasks.ceph.replace import replace_host as replace_ceph_host
-lazy from nornir_stack.tasks.ceph.settings import (
-    CEPH,
-    FREE_PERCENT as CEPH_FREE_PERCENT,
-    FULL as CEPH_FULL_RATIO,
-    PORTS as CEPH_PORTS,
-    Ceph,
-    SMALLEST_OSD,
-    count_copies as count_ceph_copies,
-)
+lazy from nornir_stack.tasks.ceph.settings import CEPH, PORTS as CEPH_PORTS, Ceph, count_copies as count_ceph_copies
+lazy from nornir_stack.tasks.ceph.space_limits import FREE_PERCENT as CEPH_FREE_PERCENT, FULL as CEPH_FULL_RATIO, SMALLEST_OSD
 lazy from nornir_stack.tasks.ceph.users.clients import (
     CONFIG as CEPH_CONF,
     keyring_path as ceph_keyring_path,
     ceph_user,
     install_client as install_ceph_client,
 )
-lazy from nornir_stack.tasks.ceph.users.identity import (
+lazy from nornir_stack.tasks.ceph.users.derived_keys import (
     derive_key as derive_ceph_key,
     derive_user as derive_ceph_user,
     derive_uuid as derive_ceph_uuid,

@@ -14,9 +14,10 @@ from nornir_stack.tasks.ceph.health.problems import NO_ANSWER
 from nornir_stack.tasks.ceph.health.state import cluster_state
 from nornir_stack.tasks.ceph.osds.erase import erase_old_disk
 from nornir_stack.tasks.ceph.osds.plan import FILE, HostStorage, check_storage, list_disks_to_wipe
-from nornir_stack.tasks.ceph.settings import BACKFILLFULL, CEPH, COPY_SECONDS, count_copies
+from nornir_stack.tasks.ceph.settings import CEPH, COPY_SECONDS, count_copies
+from nornir_stack.tasks.ceph.space_limits import BACKFILLFULL
 from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
-from nornir_stack.tasks.ceph.users.identity import derive_uuid
+from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid
 
 # Without --force, Ceph refuses as long as the lost copies are not replaced. On three hosts, only the successor can do that.
 _PURGE = 'ceph --connect-timeout=20 osd down "$1" && ceph --connect-timeout=20 osd purge "$1" --force'

@@ -7,24 +7,12 @@ from typing import Annotated, ClassVar
 from nornir.core.inventory import Inventory
 
 from nornir_stack import Secret, UsageError, role, settings_of
-from nornir_stack.settings import (
-    Address,
-    AddressClaim,
-    LargeSize,
-    SettingsProblem,
-    Size,
-    Text,
-    address_from_hostname,
-    matching,
-)
+from nornir_stack.settings import Address, AddressClaim, LargeSize, SettingsProblem, Size, Text, address_from_hostname, matching
+from nornir_stack.tasks.ceph.space_limits import SMALLEST_OSD
 from nornir_stack.value_parsers import IPV4
 
 CEPH = role("ceph")
 PORTS = ("3300/tcp", "6789/tcp", "6800-7568/tcp")  # Ceph's manual, "Network Configuration Reference"
-# Shares of an OSD. Ceph stops all writes at FULL, but a fast writer passes it by more than a GiB. The rest is the reserve from
-# which `ceph.unfreeze` gives. Ceph's own limits (0.85, 0.90, 0.95) leave too little on small disks.
-NEARFULL, BACKFILLFULL, FULL = 0.70, 0.80, 0.85
-SMALLEST_OSD = Size(20 << 30)  # it has a reserve of 3 GiB
 _LEAST_MEMORY = Size(896 << 20)  # Ceph's minimum of osd_memory_target
 _MOST_COPIES = 3
 _OSD_MEMORY = Size(1 << 30)
@@ -33,8 +21,6 @@ _MONITOR_MEMORY = 800 << 20  # with the manager, in a cluster of a few hosts
 DiskPath = Annotated[str, matching(r"/dev/[\w./+:@~-]+", "a path in /dev, such as /dev/disk/by-id/wwn-0x5000c500a1b2c3d4")]
 RECOVERY_SECONDS = 900.0  # until Ceph is healthy again after a restart
 COPY_SECONDS = 24 * 3600.0  # a terabyte needs three hours at one gigabit
-# A monitor stops when 5 % of its file system are free (mon_data_avail_crit).
-FREE_PERCENT = 10
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -5,17 +5,6 @@ from collections.abc import Collection, Iterable, Mapping
 from nornir.core.inventory import Inventory
 
 from nornir_stack import Chain, Run, Secret, Stage, Survey, bind, chain, hosts, settings_of, shell_hosts
-from nornir_stack.tasks.maintenance.archives.run import (
-    clean_up_receiver,
-    confirm_archives,
-    delete_archives,
-    install_socat,
-    open_port,
-    pack_archive,
-    prepare_receiver,
-    send_archive,
-    store_archive,
-)
 from nornir_stack.tasks.maintenance.archives.status import (
     CONFIRM_SECONDS,
     READ_SECONDS,
@@ -26,6 +15,17 @@ from nornir_stack.tasks.maintenance.archives.status import (
     inspect_archives,
     newest_archive,
     storage_host_of,
+)
+from nornir_stack.tasks.maintenance.archives.steps import (
+    clean_up_receiver,
+    confirm_archives,
+    delete_archives,
+    install_socat,
+    open_port,
+    pack_archive,
+    prepare_receiver,
+    send_archive,
+    store_archive,
 )
 from nornir_stack.tasks.maintenance.settings import Archive, Care
 from nornir_stack.tasks.storage.door import new_tls_identity

@@ -7,7 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts, settings_of, shell_hosts
 from nornir_stack.tasks.maintenance.archives.status import expected_backups
-from nornir_stack.tasks.maintenance.health.check import HealthProblem, Readings
+from nornir_stack.tasks.maintenance.health.check_definition import HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.collect import find_problems, make_sample, read_health
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import append_sample

@@ -20,8 +20,8 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB, cl
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.firewall.deploy import deploy_firewall
 from nornir_stack.tasks.openstack.horizon.deploy import deploy_horizon
+from nornir_stack.tasks.openstack.hosts.restart_in_turn import restart_stale_members, take_turns
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems
-from nornir_stack.tasks.openstack.hosts.turns import restart_stale_members, take_turns
 from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
 from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
 from nornir_stack.tasks.openstack.keystone.fernet_keys import give_keys, read_fernet_keys

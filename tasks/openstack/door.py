@@ -39,9 +39,9 @@ lazy from nornir_stack.tasks.openstack.topology import (
 )
 lazy from nornir_stack.tasks.openstack.upkeep.maintenance_hooks import CLOUD_UPKEEP
 lazy from nornir_stack.tasks.openstack.upkeep.new_secret import check_secret_change
-lazy from nornir_stack.tasks.openstack.upkeep.probe import probe_cloud
+lazy from nornir_stack.tasks.openstack.upkeep.probe_resources import probe_cloud
 lazy from nornir_stack.tasks.openstack.upkeep.purge import PURGE_HOSTS, purge_rows
-lazy from nornir_stack.tasks.openstack.upkeep.repair import repair_units
+lazy from nornir_stack.tasks.openstack.upkeep.repair_units import repair_units
 lazy from nornir_stack.tasks.openstack.upkeep.replace_compute_node import inspect_compute_node, require_new_machine
 lazy from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import (
     NodePlan,

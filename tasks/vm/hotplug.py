@@ -10,7 +10,7 @@ lazy from libvirt import VIR_DOMAIN_AFFECT_CONFIG, VIR_DOMAIN_AFFECT_LIVE, virCo
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, Size, UsageError, parses_arguments, settings_of
 from nornir_stack.tasks.vm.disks import volumes
-from nornir_stack.tasks.vm.guest.naming import DISK_NAME, RESERVED_DISKS, mac_of, volume_of
+from nornir_stack.tasks.vm.guest.names_and_macs import DISK_NAME, RESERVED_DISKS, mac_of, volume_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DiskAttachment,

@@ -32,7 +32,7 @@ from nornir_stack import (
     sh,
 )
 from nornir_stack.tasks.vm.disks.volumes import backing_files, map_volumes
-from nornir_stack.tasks.vm.guest.naming import volume_of
+from nornir_stack.tasks.vm.guest.names_and_macs import volume_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     DomainState,

@@ -21,7 +21,7 @@ lazy from libvirt import (
 
 from nornir_stack import LibvirtClient, LibvirtError, Node, RefusedError, Result, parses_arguments, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.network import (
     DhcpReservation,

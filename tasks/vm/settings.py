@@ -26,7 +26,7 @@ from nornir_stack.settings import (
 )
 from nornir_stack.tasks.keys.door import PublicKey
 from nornir_stack.tasks.networking.door import NetworkSettings, UplinkSettings
-from nornir_stack.tasks.vm.guest.naming import DISK_NAME, RESERVED_DISKS, is_nova_name, mac_of, volume_of
+from nornir_stack.tasks.vm.guest.names_and_macs import DISK_NAME, RESERVED_DISKS, is_nova_name, mac_of, volume_of
 from nornir_stack.text import did_you_mean
 from nornir_stack.value_parsers import as_address
 

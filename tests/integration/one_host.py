@@ -20,7 +20,7 @@ from nornir_stack.lab.debian_files import apt_sources
 from nornir_stack.lab.host_system import run, wait_for
 from nornir_stack.lab.images import MIRROR_URL, bootstrap, cached_build
 from nornir_stack.reports.report import Report
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.images import BASE_PACKAGES
 from tests import ROOT
 from tests.integration.cloud_lab import TAPS, address, enter

@@ -13,10 +13,11 @@ import pytest
 from nornir_stack.chains.chain import Chain
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.commands import command, sh
-from nornir_stack.errors import ConnectionLostError, LockedError, RefusedError, RollbackError, RolledBackError
+from nornir_stack.errors import ConnectionLostError, RefusedError, RollbackError, RolledBackError
 from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.execution.chain_parts import bind as do_task
 from nornir_stack.lab.host_system import wait_for
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.node import Node
 from nornir_stack.paths import HOST_FOLDER, ROLLBACK_FOLDER
 from nornir_stack.rollback import scripts

@@ -11,7 +11,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import galera
 from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
 from nornir_stack.tasks.keys.master_secret import next_secret
-from nornir_stack.tasks.openstack.hosts.turns import restart_stale_members
+from nornir_stack.tasks.openstack.hosts.restart_in_turn import restart_stale_members
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.rabbitmq.authority import replace_authority
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq

@@ -22,7 +22,7 @@ from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.tasks.vm.create import create
 from nornir_stack.tasks.vm.deploy import create_images, deploy
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.hotplug import attach_disk, attach_nic, detach_disk, detach_nic
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_targets, macs_of

@@ -13,7 +13,7 @@ from nornir_stack.lab.host_system import slowdown_factor
 from nornir_stack.lab.keys import create_key_pair
 from nornir_stack.node import Node
 from nornir_stack.tasks.vm.deploy import deploy
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.hotplug import attach_disk, detach_disk, detach_nic
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_targets, macs_of
 from nornir_stack.tasks.vm.migrate import migrate

@@ -131,7 +131,7 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_backup_guards.py
       - tests/unit/maintenance/test_backup.py
-  tasks/maintenance/archives/run.py:
+  tasks/maintenance/archives/steps.py:
     danger: Deletes old and unfinished archives.
     tests:
       - tests/unit/maintenance/test_backup_guards.py

@@ -26,10 +26,10 @@ dangerous:
   tasks/openstack/upkeep/replace_compute_node.py:
     danger: Starts the instances of a lost machine on its successor.
     tests: [tests/unit/site/test_replace_machine.py]
-  tasks/openstack/upkeep/repair.py:
+  tasks/openstack/upkeep/repair_units.py:
     danger: Starts members of clusters, and restarts a frozen RabbitMQ.
     tests: [tests/unit/site/test_status_services.py]
-  tasks/openstack/upkeep/probe.py:
+  tasks/openstack/upkeep/probe_resources.py:
     danger: Deletes containers, volumes and networks by their names.
     tests: [tests/unit/site/test_probe.py]
   tasks/openstack/upkeep/new_secret.py:
@@ -361,7 +361,7 @@ dangerous:
   tasks/openstack/proxies/haproxy.py:
     danger: Restarts the HAProxy of the services.
     tests: [tests/unit/openstack/test_cloud_shape.py, tests/unit/site/test_growth.py]
-  tasks/openstack/hosts/turns.py:
+  tasks/openstack/hosts/restart_in_turn.py:
     danger: Restarts the members of RabbitMQ and OVN, and the copies of other services.
     tests: [tests/unit/openstack/test_turns.py]
   tasks/openstack/rabbitmq/cluster.py:

@@ -10,7 +10,7 @@ import pytest
 from pydantic import TypeAdapter, ValidationError
 
 from nornir_stack.errors import UsageError
-from nornir_stack.inventory.networks import Network
+from nornir_stack.inventory.network_settings import Network
 from nornir_stack.inventory.roles import known_roles
 from nornir_stack.secret import Secret
 from nornir_stack.settings import AbsolutePath, Address, Line, PathPattern, Text

@@ -26,7 +26,8 @@ ORDER = """
     connections.libvirt  connections.mongodb  connections.mysql  connections.netmiko  connections.openstack
     connections.port_probe  connections.tempest  connections.client
     node  arguments  results  rollback  connections  changes  remote_files  settings  validation  selection  commands
-    entry_points  paths  caching  signatures  stored_formats  text  value_parsers  secret  errors  redaction  quick_exit  exit_codes  faces
+    entry_points  paths  caching  signatures  stored_formats  text  value_parsers  secret  lock_held_error
+    errors  redaction  quick_exit  exit_codes  faces
 """.split()  # noqa: SIM905  the lines show the layers
 # The same for the files and folders of tasks/openstack, so that no two folders import each other.
 OPENSTACK = """

@@ -26,7 +26,7 @@ from nornir_stack.importers.machine import Machine, read_machine
 from nornir_stack.inventory.roles import EVERYONE
 from nornir_stack.inventory.writer import to_host_names
 from nornir_stack.settings import Size
-from nornir_stack.tasks.ceph.settings import FREE_PERCENT
+from nornir_stack.tasks.ceph.space_limits import FREE_PERCENT
 from nornir_stack.tasks.vm.hypervisor.kvm import describe_kvm_problem
 from nornir_stack.tasks.vm.settings import SIZES_BY_ROLE
 from nornir_stack.text import shorten_list

@@ -11,9 +11,9 @@ lazy from rich.text import Text
 lazy from ruamel.yaml import YAML
 
 from nornir_stack.cli import registry
-from nornir_stack.cli.common import open_inventory
 from nornir_stack.cli.inventory.address_plan import format_differences, format_plans
 from nornir_stack.cli.inventory.sync import show_drift
+from nornir_stack.cli.open_inventory import open_inventory
 from nornir_stack.cli.output import print_error, print_line
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory import HostRow, LoadedInventory, host_rows, load

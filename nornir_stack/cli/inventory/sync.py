@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from nornir_stack import exit_codes
-from nornir_stack.cli.common import open_inventory
+from nornir_stack.cli.open_inventory import open_inventory
 from nornir_stack.cli.output import print_line
 lazy from nornir_stack.execution.host_runner import survey
 lazy from nornir_stack.inventory.writer import format_yaml

@@ -11,7 +11,7 @@ from nornir.core.inventory import Inventory
 
 from nornir_stack.chains.chain import Chain
 from nornir_stack.chains.functions import FunctionChain
-from nornir_stack.cli.common import open_inventory
+from nornir_stack.cli.open_inventory import open_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.parameters import arguments, parameters
 from nornir_stack.cli.registry import Entry, find, summary

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nornir_stack import exit_codes
-from nornir_stack.cli.common import open_inventory
+from nornir_stack.cli.open_inventory import open_inventory
 from nornir_stack.cli.output import exit_code
 from nornir_stack.cli.parameters import arguments
 from nornir_stack.cli.registry import entries, find

@@ -7,7 +7,8 @@ descriptor. If this machine crashes, a command that still runs therefore keeps t
 from collections.abc import Callable
 
 from nornir_stack.commands import read_script
-from nornir_stack.errors import ConnectError, LockedError, UsageError
+from nornir_stack.errors import ConnectError, UsageError
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.paths import ROLLBACK_FOLDER
 lazy from nornir_stack.connections.shell.protocol import Reply
 

@@ -18,10 +18,11 @@ from nornir.core.task import AggregatedResult, Task
 from nornir_stack.changes.deadlines import deadline_of
 from nornir_stack.changes.log import Change, change_log_of
 from nornir_stack.connections.event_loop import run_in_loop
-from nornir_stack.errors import ConnectError, LockedError, NornirStackError, UsageError, WorkerLostError
+from nornir_stack.errors import ConnectError, NornirStackError, UsageError, WorkerLostError
 from nornir_stack.execution.dask import tokens
 from nornir_stack.execution.placement import Placement
 from nornir_stack.execution.runner import StackRunner, is_closing
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.selection.selectors import has_shell
 lazy from nornir_stack.execution.dask.cluster import Cluster
 

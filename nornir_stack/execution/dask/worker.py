@@ -25,12 +25,13 @@ from nornir_stack.changes.watching import FORBIDS_CHANGES
 from nornir_stack.connections import interrupt_command, watch_connections
 from nornir_stack.connections.command_log import LOGGER
 from nornir_stack.connections.plugins import register_connections
-from nornir_stack.errors import CancelledError, LockedError, NornirStackError, UsageError
+from nornir_stack.errors import CancelledError, NornirStackError, UsageError
 from nornir_stack.execution import locks
 from nornir_stack.execution.dask.messages import Outcome, Parcel, Poll, Request
 from nornir_stack.execution.dask.tokens import BEGAN, claim_token
 from nornir_stack.execution.host_tasks import format_error
 from nornir_stack.execution.subtasks import DrySubtasks
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.node.unfinished_writes import call_task
 from nornir_stack.secret import RESOLVER
 

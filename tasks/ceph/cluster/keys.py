@@ -23,7 +23,7 @@ from nornir_stack.tasks.ceph.health.problems import service_problems
 from nornir_stack.tasks.ceph.health.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND, keyring_path
-from nornir_stack.tasks.ceph.users.identity import derive_first_key, derive_key, format_keyring
+from nornir_stack.tasks.ceph.users.derived_keys import derive_first_key, derive_key, format_keyring
 from nornir_stack.tasks.keys.door import read_secret_file
 
 _ANSWERS = 'timeout 20 ceph daemon "/run/ceph/ceph-mon.$1.asok" version'

@@ -23,7 +23,7 @@ from nornir_stack.inventory import networks_of
 from nornir_stack.tasks import system
 from nornir_stack.tasks.ceph.settings import CEPH, PORTS, Ceph, ceph_hosts
 from nornir_stack.tasks.ceph.users.clients import CONFIG, ceph_user, write_config, write_keyring
-from nornir_stack.tasks.ceph.users.identity import derive_uuid, format_keyring
+from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid, format_keyring
 from nornir_stack.tasks.system.door import is_stale, write_drop_in
 
 _PACKAGES = ("ceph-common", "ceph-mgr", "ceph-mon", "ceph-osd")

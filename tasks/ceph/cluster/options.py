@@ -9,7 +9,8 @@ from nornir.core.task import Task
 from nornir_stack import Node, refuse
 from nornir_stack.tasks.ceph.cluster.members import read_crush_hosts
 from nornir_stack.tasks.ceph.health.state import CephState, read_state
-from nornir_stack.tasks.ceph.settings import BACKFILLFULL, FREE_PERCENT, FULL, NEARFULL, count_copies
+from nornir_stack.tasks.ceph.settings import count_copies
+from nornir_stack.tasks.ceph.space_limits import BACKFILLFULL, FREE_PERCENT, FULL, NEARFULL
 from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
 
 _LIMITS = {"nearfull": NEARFULL, "backfillfull": BACKFILLFULL, "full": FULL}

@@ -5,7 +5,8 @@ from functools import partial
 
 from nornir_stack import Check, Survey, format_size
 from nornir_stack.tasks.ceph.health.state import IS_FULL, CephState, cluster_state
-from nornir_stack.tasks.ceph.settings import CEPH, FULL, RECOVERY_SECONDS
+from nornir_stack.tasks.ceph.settings import CEPH, RECOVERY_SECONDS
+from nornir_stack.tasks.ceph.space_limits import FULL
 
 MORE_SPACE = "Delete volumes, snapshots or images, or add space in the inventory (ceph: disks, file_size) and run ceph.deploy."
 NO_ANSWER = "The monitors of Ceph do not answer. To start them, run ceph.deploy."

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from nornir_stack import RefusedError, Size, format_size
-from nornir_stack.tasks.ceph.settings import FREE_PERCENT, SMALLEST_OSD
+from nornir_stack.tasks.ceph.space_limits import FREE_PERCENT, SMALLEST_OSD
 from nornir_stack.tasks.system.door import Disk, wipe_steps
 
 FILE = "file"  # the place of an OSD that is not on a disk

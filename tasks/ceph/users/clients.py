@@ -8,7 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, read_text, sh, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.ceph.settings import ceph_hosts
-from nornir_stack.tasks.ceph.users.identity import derive_user, derive_uuid, format_keyring
+from nornir_stack.tasks.ceph.users.derived_keys import derive_user, derive_uuid, format_keyring
 
 CONFIG = "/etc/ceph/ceph.conf"
 CEPH_COMMAND = ("ceph", "--connect-timeout=20")  # without it, the command waits five minutes for a monitor

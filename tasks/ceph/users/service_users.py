@@ -8,7 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Secret, observe, sh
 from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND
-from nornir_stack.tasks.ceph.users.identity import USER_SUFFIX
+from nornir_stack.tasks.ceph.users.derived_keys import USER_SUFFIX
 
 _LIST = "ceph --connect-timeout=20 --format=json auth ls"
 _SESSIONS = 'timeout 20 ceph --format=json daemon "/run/ceph/ceph-mon.$1.asok" sessions'

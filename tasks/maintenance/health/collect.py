@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from nornir_stack import Node, read_script, sh
-from nornir_stack.tasks.maintenance.health.check import Context, HealthProblem, Readings, Sections
+from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthProblem, Readings, Sections
 from nornir_stack.tasks.maintenance.health.checks import CHECKS
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS
 from nornir_stack.tasks.maintenance.health.checks.logs import LOGS

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from nornir_stack.tasks.maintenance.health.check import Gauge, HealthProblem, Readings
+from nornir_stack.tasks.maintenance.health.check_definition import Gauge, HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.checks import CHECKS
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Sequence
 from nornir.core.inventory import Host
 
 from nornir_stack import Run, bind, hosts, join_words
-from nornir_stack.tasks.openstack.audit import guide, reach
+from nornir_stack.tasks.openstack.audit import reachable_ports, security_guide
 from nornir_stack.tasks.openstack.audit.listeners import find_undeclared, read_listeners
 from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
@@ -32,15 +32,18 @@ def _audit_ports(run: Run, findings: list[Finding], known_ports: Callable[[Host]
         known = known_ports(inventory.hosts[name])
         findings += find_undeclared(inventory, name, found, known)
 
-    positions = reach.plan_positions(inventory, dict(listeners))
+    positions = reachable_ports.plan_positions(inventory, dict(listeners))
     attempts = 0
     for position in positions:
         results = run.read(
-            bind(reach.connect, position=position), hosts(position.host), name=f"from {position.title}", allow_missing=True
+            bind(reachable_ports.connect, position=position),
+            hosts(position.host),
+            name=f"from {position.title}",
+            allow_missing=True,
         )
         findings += unchecked_hosts(results.missing)
         for connections in results.values():
-            findings += reach.judge(inventory, position, connections)
+            findings += reachable_ports.judge(inventory, position, connections)
             attempts += len(position.targets)
     titles: Sequence[str] = list(dict.fromkeys(position.title for position in positions))
     return f"Tried {attempts} connections from {join_words(titles)}." if titles else "No other host could try the ports."
@@ -48,9 +51,9 @@ def _audit_ports(run: Run, findings: list[Finding], known_ports: Callable[[Host]
 
 def _audit_settings(run: Run, findings: list[Finding]) -> str:
     """Add the findings of the Security Guide, and return its score."""
-    controllers = run.read(guide.run_checklist, CONTROLLER, name="Security Guide", allow_missing=True)
+    controllers = run.read(security_guide.run_checklist, CONTROLLER, name="Security Guide", allow_missing=True)
     findings += unchecked_hosts(controllers.missing)
     for name, outcomes in controllers.items():
-        findings += guide.find_problems(name, outcomes)
-        return guide.describe_score(outcomes)
+        findings += security_guide.find_problems(name, outcomes)
+        return security_guide.describe_score(outcomes)
     return "The checks of the Security Guide did not run."

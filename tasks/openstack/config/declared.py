@@ -5,7 +5,7 @@ from nornir.core.inventory import Host
 from nornir_stack import RefusedError, settings_of
 from nornir_stack.remote_files.ini import edit_ini, get_values, section_id
 from nornir_stack.secret import trace_secrets
-from nornir_stack.tasks.openstack.config.reserved import is_reserved
+from nornir_stack.tasks.openstack.config.reserved_options import is_reserved
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings, Sections
 from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.services.common_options import merge_sections

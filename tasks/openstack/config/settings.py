@@ -8,16 +8,9 @@ from nornir.core.inventory import Inventory
 
 from nornir_stack import InventoryError
 from nornir_stack.settings import AbsolutePath, SettingsProblem, Text
-from nornir_stack.tasks.openstack.config.reserved import is_reserved
+from nornir_stack.tasks.openstack.config.reserved_options import is_reserved
 from nornir_stack.tasks.openstack.settings import Value
-from nornir_stack.tasks.openstack.topology import (
-    CLOUD_CEPH,
-    COMPUTE,
-    CONTROLLER,
-    NETWORK,
-    STORAGE,
-    is_own_cloud,
-)
+from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, is_own_cloud
 
 Sections = Mapping[Text, Mapping[Text, Value]]
 

@@ -9,7 +9,7 @@ from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettin
 from nornir_stack.tasks.openstack.declared.nova_settings import NovaSettings
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
 from nornir_stack.tasks.openstack.firewall.deploy import update_firewall
-from nornir_stack.tasks.openstack.installation.access import describe_access, read_access
+from nornir_stack.tasks.openstack.installation.login_summary import describe_access, read_access
 from nornir_stack.tasks.openstack.installation.public_address import (
     public_address_problems,
     reaches_public_address,

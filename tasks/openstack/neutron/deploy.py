@@ -6,7 +6,7 @@ from nornir_stack import Check, OpenStackClient, RefusedError, Run, bind, chain,
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.firewall.deploy import update_firewall
-from nornir_stack.tasks.openstack.hosts.turns import take_turns
+from nornir_stack.tasks.openstack.hosts.restart_in_turn import take_turns
 from nornir_stack.tasks.openstack.neutron.agents import agent_status, bridge_mapping_problems, switch_agent
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.neutron.ml2_config import ml2_config

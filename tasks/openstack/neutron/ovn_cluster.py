@@ -15,7 +15,7 @@ from nornir.core.task import Task
 from nornir_stack import Cluster, MemberState, Node, RefusedError, Result, observe, read_script, read_text, sh, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.keys.door import derive_authority, write_host_certificate
-from nornir_stack.tasks.openstack.hosts.turns import MemberUnit, start_member
+from nornir_stack.tasks.openstack.hosts.restart_in_turn import MemberUnit, start_member
 from nornir_stack.tasks.openstack.neutron.ovn import (
     AUTHORITY,
     CENTRAL_UNITS,

@@ -19,7 +19,7 @@ from nornir_stack import (
     write_own_file,
 )
 from nornir_stack.tasks import system
-from nornir_stack.tasks.openstack.hosts.turns import MemberUnit, start_member
+from nornir_stack.tasks.openstack.hosts.restart_in_turn import MemberUnit, start_member
 from nornir_stack.tasks.openstack.security.certificates import (
     ERLANG_AUTHORITY,
     ERLANG_CERTIFICATE,

@@ -11,8 +11,8 @@ from nornir.core.task import Task
 from nornir_stack import BoundTask, Node, OpenStackClient, Result, Survey, bind
 from nornir_stack.tasks.openstack.neutron.agents import Agent, agent_problems, agent_status, expected_agents
 from nornir_stack.tasks.openstack.services.cinder import BACKUP, CEPH_BACKEND
+from nornir_stack.tasks.openstack.status.expected_units import kind_of, required_units
 from nornir_stack.tasks.openstack.status.redundancy import HostParts
-from nornir_stack.tasks.openstack.status.units import kind_of, required_units
 from nornir_stack.tasks.openstack.topology import get_topology
 
 _VOLUME = "cinder-volume"

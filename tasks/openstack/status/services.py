@@ -11,7 +11,7 @@ from nornir_stack.tasks.openstack.neutron.ovn import CENTRAL_UNITS
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import ovn_state
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ_UNIT, rabbitmq_state
 from nornir_stack.tasks.openstack.status.broken_units import BrokenUnits, Fault, read_broken_units
-from nornir_stack.tasks.openstack.status.units import database_units, kind_of, optional_units, part_of, required_units
+from nornir_stack.tasks.openstack.status.expected_units import database_units, kind_of, optional_units, part_of, required_units
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH
 from nornir_stack.text import shorten_list
 

@@ -7,7 +7,7 @@ from nornir.core.inventory import Host, Inventory
 from nornir_stack import Selector, settings_of
 from nornir_stack.inventory import Network, addresses_of, networks_of
 from nornir_stack.tasks.networking.door import DnsConfig
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.guest.seed_disk import GuestNic
 from nornir_stack.tasks.vm.settings import VMS, HypervisorSettings, VmSettings, contains, hidden_networks
 

@@ -8,7 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.inventory import networks_of
 from nornir_stack.tasks.networking.door import open_vswitch, ovs_bridge
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.settings import VmSettings
 from nornir_stack.text import parse_pairs
 

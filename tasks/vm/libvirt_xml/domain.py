@@ -11,7 +11,7 @@ lazy from markupsafe import Markup
 
 from nornir_stack import RefusedError
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.vm.guest.naming import is_nova_name, mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import is_nova_name, mac_of
 from nornir_stack.tasks.vm.hypervisor.capacity import Reservation
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.settings import Sizes

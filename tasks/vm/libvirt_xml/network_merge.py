@@ -4,7 +4,7 @@ from collections.abc import Collection
 from xml.etree import ElementTree as ET
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml
 from nornir_stack.tasks.vm.libvirt_xml.network import has_own_bridge
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from nornir_stack import Secret
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.tasks.ceph.cluster.options import declared_options
-from nornir_stack.tasks.ceph.users.identity import derive_uuid
+from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid
 from tests.unit.fleets import fleet
 from tests.unit.installed_host import InstalledHost
 from tests.unit.system.disks import disk

@@ -10,7 +10,7 @@ from nornir_stack import all_hosts, chain, hosts
 from nornir_stack.tasks import ceph
 from nornir_stack.tasks.ceph.cluster.keys import change_keys, check_key_change
 from nornir_stack.tasks.ceph.users.clients import keyring_path
-from nornir_stack.tasks.ceph.users.identity import derive_key, format_keyring
+from nornir_stack.tasks.ceph.users.derived_keys import derive_key, format_keyring
 from nornir_stack.tasks.keys.master_secret import next_secret
 from tests.unit.ceph.model import CephModel
 from tests.unit.scripted import Reply, lose_answer, reasons

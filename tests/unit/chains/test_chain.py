@@ -28,7 +28,6 @@ from nornir_stack.errors import (
     AuthenticationError,
     ConnectError,
     ConnectReason,
-    LockedError,
     NornirStackError,
     RefusedError,
     TimedOutError,
@@ -39,6 +38,7 @@ from nornir_stack.execution.chain_parts import Check, Plan, Stage, batches, bind
 from nornir_stack.execution.history import list_runs, read_report
 from nornir_stack.execution.host_runner import HostRunner, survey
 from nornir_stack.execution.locks import inventory_lock
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.node import Node
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.reports.survey import Survey

@@ -8,8 +8,8 @@ from xml.etree import ElementTree as ET
 
 from ruamel.yaml import YAML
 
-from nornir_stack.cli.formats import format_report
 from nornir_stack.cli.main import main
+from nornir_stack.cli.report_formats import format_report
 from nornir_stack.reports.report import Report
 from nornir_stack.results.report_data import HostReport, StageReport, TaskReport
 from nornir_stack.results.status import Status

@@ -22,8 +22,8 @@ from nornir_stack.inventory import host_rows, load, networks_of
 from nornir_stack.tasks.networking.planning.validation import networking_problems
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, with_uplink_bridges
-from nornir_stack.tasks.openstack.installation.access import outside_address
-from nornir_stack.tasks.vm.guest.specs import reserved_memory
+from nornir_stack.tasks.openstack.installation.login_summary import outside_address
+from nornir_stack.tasks.vm.guest.declared_sizes import reserved_memory
 from tests import ROOT
 from tests.unit.shown_commands import join_continued_lines
 

@@ -24,8 +24,9 @@ from nornir_stack.connections.openstack import OpenStackPlugin
 from nornir_stack.connections.plugins import Plugin, register_connections
 from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.connections.ssh import SshPlugin
-from nornir_stack.errors import ConnectError, LockedError
+from nornir_stack.errors import ConnectError
 from nornir_stack.inventory.connection_options import EXTRAS
+from nornir_stack.lock_held_error import LockedError
 from tests.unit.fleets import fleet
 from tests.unit.shells import until
 

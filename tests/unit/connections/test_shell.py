@@ -25,11 +25,11 @@ from nornir_stack.errors import (
     ConnectError,
     ConnectionLostError,
     ConnectReason,
-    LockedError,
     OutputTooLongError,
     SecretError,
     TimedOutError,
 )
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.secret import Secret
 from tests.unit.shells import KINDS, runs, shell_by, until
 

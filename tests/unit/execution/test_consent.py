@@ -6,7 +6,7 @@ import time
 import pytest
 
 from nornir_stack import Chain, Node, Stage, bind, role
-from nornir_stack.cli.formats import format_report
+from nornir_stack.cli.report_formats import format_report
 from nornir_stack.execution.consent import Answer, Consent
 from nornir_stack.execution.executor import execute
 from nornir_stack.notifications.problems import report_lines

@@ -17,7 +17,7 @@ from nornir_stack.changes.run_state import SLOT
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.execution.host_runner import survey
-from nornir_stack.execution.slots import Slots
+from nornir_stack.execution.parallel_limit import Slots
 from nornir_stack.node import Node
 from nornir_stack.results.status import Status
 from nornir_stack.results.task_result import Result

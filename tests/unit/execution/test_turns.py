@@ -32,7 +32,7 @@ DB = ["db1", "db2", "db3"]
 NO_TURN = {
     "ceph.cluster.monitors.restart_for_key": "Ceph is healthy only when all its daemons have the new key.",
     "monitoring.prometheus.prometheus": "No client needs Prometheus to stay up, and it restarts only for a change of its login.",
-    "openstack.upkeep.repair.continue_units": "The member was frozen, and has served nobody.",
+    "openstack.upkeep.repair_units.continue_units": "The member was frozen, and has served nobody.",
     "vm.hypervisor.install.libvirt": "The VMs keep running.",
     "openstack.conversion.steps.bootstrap_galera": "The only controller has stopped its APIs, as the operator has asked.",
     "networking.links.apply_commands": "The restart of networkd is a step of `_apply`, which waits for the turn.",

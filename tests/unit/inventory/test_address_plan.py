@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 from nornir_stack.cli.inventory.address_plan import format_plans
 from nornir_stack.inventory.address_plan import AddressOwner, Uplink, address_plan, address_ranges, unusable_addresses
 from nornir_stack.inventory.diagram import mermaid
-from nornir_stack.inventory.networks import Network, Pool, network_problems
+from nornir_stack.inventory.network_address_checks import network_problems
+from nornir_stack.inventory.network_settings import Network, Pool
 
 
 def network(cidr: str = "111.0.0.0/29", **words: Any) -> Network:

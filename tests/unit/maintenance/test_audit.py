@@ -14,7 +14,7 @@ from nornir_stack import Node
 from nornir_stack.connections.port_probe_worker import try_all
 from nornir_stack.tasks.maintenance import audit
 from nornir_stack.tasks.maintenance.health import readable_secrets
-from nornir_stack.tasks.openstack.audit import guide
+from nornir_stack.tasks.openstack.audit import security_guide
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
@@ -49,10 +49,10 @@ class Network:
         monkeypatch.setattr(
             "nornir_stack.connections.port_probe_worker.try_all", lambda targets, *_: self._connect("198.51.100.9", targets)
         )
-        monkeypatch.setattr(guide, "run_checklist", lambda task: Node(task).result(self.outcomes))
-        self.outcomes: list[guide.Outcome] = [
-            guide.Outcome("Block-01", "a", passed=True),
-            guide.Outcome("Block-09", "b", passed=False, excuse="no Barbican"),
+        monkeypatch.setattr(security_guide, "run_checklist", lambda task: Node(task).result(self.outcomes))
+        self.outcomes: list[security_guide.Outcome] = [
+            security_guide.Outcome("Block-01", "a", passed=True),
+            security_guide.Outcome("Block-09", "b", passed=False, excuse="no Barbican"),
         ]
 
     def listen(self, name: str, *sockets: str) -> None:
@@ -119,7 +119,7 @@ def test_an_undeclared_port_is_a_warning_until_it_is_known(network: Network) -> 
 
 
 def test_a_failed_check_of_the_guide_is_a_warning(network: Network) -> None:
-    network.outcomes.append(guide.Outcome("Identity-06", "admin_token is not set", passed=False))
+    network.outcomes.append(security_guide.Outcome("Identity-06", "admin_token is not set", passed=False))
     report = network.site.run(audit())
     assert (report.exit_code, "asks that admin_token is not set" in report.to_json()) == (3, True)
 

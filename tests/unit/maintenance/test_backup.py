@@ -11,7 +11,6 @@ from nornir.core.inventory import Defaults, Groups, Host, Hosts, Inventory
 
 from nornir_stack import validation as schema
 from nornir_stack.reports.survey import Survey
-from nornir_stack.tasks.maintenance.archives.run import STORE
 from nornir_stack.tasks.maintenance.archives.status import (
     CONTENT,
     ArchiveStatus,
@@ -23,6 +22,7 @@ from nornir_stack.tasks.maintenance.archives.status import (
     parse_archive_status,
     tar_paths,
 )
+from nornir_stack.tasks.maintenance.archives.steps import STORE
 from nornir_stack.tasks.maintenance.backup import archive_problems, backup_blockers
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
 

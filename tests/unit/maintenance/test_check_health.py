@@ -16,7 +16,7 @@ from nornir_stack.results.report_data import StageReport
 from nornir_stack.results.status import Status
 from nornir_stack.tasks.galera.steps.maintenance_hooks import MEMBER_UPKEEP
 from nornir_stack.tasks.maintenance.check_health import HostHealth, check_health, host_health, summarize
-from nornir_stack.tasks.maintenance.health.check import HealthCheck, HealthProblem, Readings
+from nornir_stack.tasks.maintenance.health.check_definition import HealthCheck, HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS, BackupFiles
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES, Certificate
 from nornir_stack.tasks.maintenance.health.checks.clock import CLOCK, Clock

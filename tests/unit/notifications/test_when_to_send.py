@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 import nornir_stack
-from nornir_stack.errors import LockedError
 from nornir_stack.execution.history import new_run
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.notifications.incident_files import job_lock, open_incidents
 from nornir_stack.notifications.message_text import MAX_LINES
 from nornir_stack.notifications.problems import Incident, Problems, report_lines

@@ -10,7 +10,7 @@ import pytest
 
 import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
-from nornir_stack.tasks.ceph.users.identity import derive_uuid
+from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid
 from nornir_stack.tasks.keys.master_secret import RECORD, derive, derive_lasting, next_secret
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG

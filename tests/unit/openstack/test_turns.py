@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Chain, Check, Cluster, MemberState, Node, Result, Run, chain
-from nornir_stack.tasks.openstack.hosts.turns import MemberUnit, restart_stale_members, start_member, take_turns
+from nornir_stack.tasks.openstack.hosts.restart_in_turn import MemberUnit, restart_stale_members, start_member, take_turns
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from tests.unit.installed_host import InstalledHost
 from tests.unit.maintenance.models import note_task

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from jupyter_client.manager import start_new_kernel
 
-from nornir_stack.errors import LockedError
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.reports.html import render_fragment
 from nornir_stack.reports.notebook import run_in_notebook
-from nornir_stack.reports.partial import PartialReport
 from nornir_stack.reports.progress import show_progress
 from nornir_stack.reports.report import Interrupted, Report
+from nornir_stack.reports.running_report import PartialReport
 from nornir_stack.results.events import Event
 from nornir_stack.results.status import Status
 from tests import ROOT

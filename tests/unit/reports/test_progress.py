@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 import pytest
 from rich.console import Console
 
-from nornir_stack.reports.partial import PartialReport
 from nornir_stack.reports.progress import LiveProgress, PlainProgress, show_progress
+from nornir_stack.reports.running_report import PartialReport
 from nornir_stack.results.events import Event
 from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration

@@ -9,7 +9,8 @@ import pytest
 from nornir.core.task import Task
 
 import nornir_stack
-from nornir_stack.errors import ApiError, InventoryError, LockedError, TimedOutError, UsageError
+from nornir_stack.errors import ApiError, InventoryError, TimedOutError, UsageError
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.reports.report import Report
 from nornir_stack.reports.survey import Survey
 from nornir_stack.results.plain_data import to_plain_data

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from nornir_stack.commands import Command, Output, command
-from nornir_stack.errors import ConnectError, ConnectionLostError, LockedError, RollbackError, RolledBackError
+from nornir_stack.errors import ConnectError, ConnectionLostError, RollbackError, RolledBackError
+from nornir_stack.lock_held_error import LockedError
 from nornir_stack.paths import HOST_FOLDER
 from nornir_stack.rollback import apply, scripts
 from nornir_stack.rollback.apply import _Confirmation

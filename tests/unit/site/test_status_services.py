@@ -17,9 +17,9 @@ from nornir_stack.tasks.openstack.door import RESTORE_MARKER
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import ovn_state
 from nornir_stack.tasks.openstack.rabbitmq.cluster import rabbitmq_state
 from nornir_stack.tasks.openstack.services.registry import all_units
+from nornir_stack.tasks.openstack.status.expected_units import required_units
 from nornir_stack.tasks.openstack.status.redundancy import DATABASE, MESSAGES, HostParts, host_parts
-from nornir_stack.tasks.openstack.status.units import required_units
-from nornir_stack.tasks.openstack.upkeep import repair
+from nornir_stack.tasks.openstack.upkeep import repair_units
 from nornir_stack.tasks.site.repair_services import repair_services
 from nornir_stack.tasks.site.status import status
 from nornir_stack.tasks.system.systemd.services import service
@@ -62,7 +62,7 @@ class Cloud:
                 monkeypatch, read_member, lambda task: Node(task).result(MemberState(has_data=self.has_data, healthy=False))
             )
         recover = Stage("recover", [lambda task: self._repair(task.host.name, "mariadb.service", "recover")], hosts("control1"))
-        monkeypatch.setattr(repair, "recover_galera", lambda: Chain("galera.recover", recover))
+        monkeypatch.setattr(repair_units, "recover_galera", lambda: Chain("galera.recover", recover))
         for name in site.nr.inventory.hosts.keys() - {"demo"}:
             site[name].answer("find stopped and frozen", lambda command, name=name: self._show(name, command))
             site[name].answer("list the daemons of Ceph", f"/var/lib/ceph/mon/ceph-{name}\n/var/lib/ceph/osd/ceph-{name[-1]}")

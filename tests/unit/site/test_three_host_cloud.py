@@ -17,7 +17,7 @@ from nornir_stack.connections import open_jump_shell, routes
 from nornir_stack.connections.routes import find_jump_hosts
 from nornir_stack.tasks.loadbalancer.keepalived_config import find_pair, render_keepalived
 from nornir_stack.tasks.monitoring.server.prometheus_config import list_targets
-from nornir_stack.tasks.openstack.audit.reach import _INSTANCES, Position, Target, judge
+from nornir_stack.tasks.openstack.audit.reachable_ports import _INSTANCES, Position, Target, judge
 from nornir_stack.tasks.openstack.firewall.deploy import HostAddresses, desired_rules
 from nornir_stack.tasks.openstack.firewall.ports import host_ports
 from nornir_stack.tasks.openstack.status.apis import ApiAnswer, check_apis

@@ -11,7 +11,7 @@ import pytest
 from nornir_stack import bind
 from nornir_stack.tasks.vm import images
 from nornir_stack.tasks.vm.deploy import deploy
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.images import image, image_files
 from nornir_stack.tasks.vm.libvirt_xml.domain import nic_xml
 from nornir_stack.tasks.vm.pools import pools

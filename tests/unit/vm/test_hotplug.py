@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.hotplug import check_disks_unused, check_free_port, check_macs_unused, free_pcie_ports
 from nornir_stack.tasks.vm.libvirt_xml.domain import DomainState
 from nornir_stack.tasks.vm.lifecycle import read_domains

@@ -18,7 +18,7 @@ from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import hosts
 from nornir_stack.tasks.vm import lifecycle
 from nornir_stack.tasks.vm.create import create
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.hotplug import attach_disk, detach_nic
 from nornir_stack.tasks.vm.images import image, image_files
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths

@@ -1,6 +1,6 @@
 """MAC addresses from names."""
 
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 
 
 def test_mac_depends_on_vm_and_network() -> None:

@@ -7,7 +7,7 @@ import libvirt
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.inventory.networks import Network
+from nornir_stack.inventory.network_settings import Network
 from nornir_stack.tasks.vm.libvirt_xml.network import network_xml
 from nornir_stack.tasks.vm.networks import BridgePorts, NetworkStatus, _restart, check_management_path, in_use_by, taps_on
 from nornir_stack.tasks.vm.settings import VirtualNetwork

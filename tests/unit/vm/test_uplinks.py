@@ -16,7 +16,7 @@ from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import RefusedError
 from nornir_stack.execution.chain_parts import Stage
-from nornir_stack.inventory.networks import Network
+from nornir_stack.inventory.network_settings import Network
 from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState, RouteState
 from nornir_stack.tasks.vm.deploy_uplinks import check_routes, routed_vm_networks, unit_file, uplink_rules

@@ -5,7 +5,7 @@ To add a check, write a module with its script, parser, rule and gauges, and add
 
 from typing import Any
 
-from nornir_stack.tasks.maintenance.health.check import HealthCheck
+from nornir_stack.tasks.maintenance.health.check_definition import HealthCheck
 from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS
 from nornir_stack.tasks.maintenance.health.checks.ceph import CEPH
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES

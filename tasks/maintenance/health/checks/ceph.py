@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check_definition import Context, Gauge, HealthCheck, HealthProblem
 lazy from nornir_stack.tasks.ceph.door import CephState, ceph_state, find_ceph_problems, find_ceph_warnings
 
 _HAS_MONITOR = """\

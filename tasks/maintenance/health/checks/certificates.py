@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem, severity_below
+from nornir_stack.tasks.maintenance.health.check_definition import Context, Gauge, HealthCheck, HealthProblem, severity_below
 from nornir_stack.tasks.maintenance.health.trends import DAY
 from nornir_stack.text import format_days, format_time
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem, Sections, severity_above
+from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthCheck, HealthProblem, Sections, severity_above
 from nornir_stack.text import parse_pairs
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from nornir_stack.tasks.keys.door import SECRET_RECORD
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check_definition import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.tasks.maintenance.health.trends import DAY
 from nornir_stack.tasks.maintenance.settings import MAX_CLOUD_BACKUP_DAYS
 from nornir_stack.tasks.storage.door import LAST_BACKUP, LastBackup, parse_backup_record

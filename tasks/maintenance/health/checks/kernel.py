@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nornir_stack import read_script
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check_definition import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.text import shorten_list
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem, severity_above
+from nornir_stack.tasks.maintenance.health.check_definition import Context, Gauge, HealthCheck, HealthProblem, severity_above
 from nornir_stack.tasks.maintenance.health.trends import describe_growth, estimate_growth, log_points
 from nornir_stack.text import format_size
 

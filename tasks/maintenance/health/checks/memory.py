@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import (
+from nornir_stack.tasks.maintenance.health.check_definition import (
     Context,
     Gauge,
     HealthCheck,

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthCheck, HealthProblem
 from nornir_stack.text import shorten_list
 
 

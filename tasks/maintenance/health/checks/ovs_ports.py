@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthCheck, HealthProblem
 from nornir_stack.text import shorten_list
 
 

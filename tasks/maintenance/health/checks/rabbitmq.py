@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem, severity_above
+from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthCheck, HealthProblem, severity_above
 from nornir_stack.text import shorten_list
 
 _MAX_QUEUES = 5

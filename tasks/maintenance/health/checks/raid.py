@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthCheck, HealthProblem
 
 # The container of a firmware RAID is always inactive. The arrays in it have `external:/md127/0` (mdmon(8)).
 _CONTAINER = re.compile(r"\bsuper external:(imsm|ddf)\b")

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthCheck, HealthProblem
 from nornir_stack.tasks.maintenance.settings import MAX_DISK_WEAR
 
 # Attributes of ATA disks whose raw value should be 0, smartctl(8).

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from nornir_stack.tasks.maintenance.health.check import Context, HealthCheck, HealthProblem, severity_above
+from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthCheck, HealthProblem, severity_above
 
 
 def parse_thin_pools(text: str) -> dict[str, float]:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nornir_stack import read_script
-from nornir_stack.tasks.maintenance.health.check import Context, Gauge, HealthCheck, HealthProblem
+from nornir_stack.tasks.maintenance.health.check_definition import Context, Gauge, HealthCheck, HealthProblem
 from nornir_stack.tasks.system.door import FROZEN_UNITS, UNIT_PROPERTIES, is_stopped_service
 from nornir_stack.text import format_time, parse_pairs
 

@@ -10,7 +10,7 @@ import pytest
 from nornir_stack import Node, Secret, UsageError, bind, hosts, settings_of
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.apply import READ_TIMES, edit_config, edit_file, host_files
-from nornir_stack.tasks.openstack.config.reserved import is_reserved
+from nornir_stack.tasks.openstack.config.reserved_options import is_reserved
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import bridge_mappings
 from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_networks

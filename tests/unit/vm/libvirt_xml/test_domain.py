@@ -6,7 +6,7 @@ import pytest
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.settings import Size
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.libvirt_xml.domain import (
     boot_files,
     check_not_nova,

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.inventory.networks import Network, Pool
-from nornir_stack.tasks.vm.guest.naming import mac_of
+from nornir_stack.inventory.network_settings import Network, Pool
+from nornir_stack.tasks.vm.guest.names_and_macs import mac_of
 from nornir_stack.tasks.vm.libvirt_xml.diff import flatten
 from nornir_stack.tasks.vm.libvirt_xml.network import (
     DhcpReservation,

@@ -1,4 +1,4 @@
-"""Check addresses: each is in its network, and only one host has it."""
+"""Check the addresses of hosts: each is in its network, and only one host has it."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv6Address
 from nornir.core.inventory import Host
 
 from nornir_stack.inventory.checks import SettingsByHost
-from nornir_stack.inventory.networks import Network
+from nornir_stack.inventory.network_settings import Network
 from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.roles import Roles, has_role
 from nornir_stack.selection.selectors import role

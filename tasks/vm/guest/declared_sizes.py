@@ -4,7 +4,7 @@ from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import Size, settings_of
 from nornir_stack.tasks.vm.disks.volumes import VolumeSpec
-from nornir_stack.tasks.vm.guest.naming import volume_of
+from nornir_stack.tasks.vm.guest.names_and_macs import volume_of
 from nornir_stack.tasks.vm.hypervisor import capacity
 from nornir_stack.tasks.vm.libvirt_xml.domain import ImageFiles
 from nornir_stack.tasks.vm.networks import vms_of
