@@ -1,9 +1,11 @@
 """Requests of S3 for which Swift alone loses data, shows it to others, or answers wrongly. Each check gets a client and an empty bucket."""
 
 import base64
+import time
 import uuid
 import zlib
 from contextlib import suppress
+from urllib.parse import quote
 
 import pytest
 from botocore.exceptions import ClientError
@@ -216,6 +218,57 @@ def a_private_bucket_has_private_parts(client, bucket, swift):
         swift("POST", container, public)
     swift("POST", name, {"X-Remove-Container-Read": "x"})
     assert swift("GET", f"{name}+segments", None) == 401
+
+
+def old_parts_are_deleted(client, bucket, swift):
+    """The parts of an object go with it, even one that its upload did not use. A version keeps its parts."""
+    target, source = {**bucket, "Key": "a/ü %41"}, {**bucket, "Key": "source"}
+    client.put_object(**source, Body=CONTENT)
+
+    def put_with_spare_part():
+        upload, parts = start_upload(client, target)
+        client.upload_part(**upload, PartNumber=2, Body=b"spare")
+        client.complete_multipart_upload(**upload, MultipartUpload=parts)
+        return upload
+
+    def wait_for_deletion(upload):
+        folder = quote(f"{bucket['Bucket']}+segments/{upload['Key']}/{upload['UploadId']}")
+        for _ in range(300):
+            if swift("HEAD", f"{folder}/1", {}) == swift("HEAD", f"{folder}/2", {}) == 404:
+                return
+            time.sleep(0.1)
+        pytest.fail(f"{folder} still has parts")
+
+    for replace in (
+        lambda: put_in_parts(client, target),
+        lambda: client.put_object(**target, Body=CONTENT),
+        lambda: client.copy_object(**target, CopySource=source),
+        lambda: client.copy_object(**target, CopySource=target, MetadataDirective="REPLACE"),
+    ):
+        upload = put_with_spare_part()
+        replace()
+        wait_for_deletion(upload)
+        assert read(client, **target) == CONTENT
+    for delete in (
+        lambda: client.delete_object(**target),
+        lambda: client.delete_objects(**bucket, Delete={"Objects": [{"Key": target["Key"]}]}),
+    ):
+        upload = put_with_spare_part()
+        delete()
+        wait_for_deletion(upload)
+
+    put_in_parts(client, target)
+    assert_error("BadDigest", client.put_object, **target, Body=b"other", ChecksumCRC32="AAAAAA==")
+    set_versioning(client, bucket)
+    upload = put_with_spare_part()
+    client.delete_object(**target, VersionId=client.head_object(**target)["VersionId"])
+    wait_for_deletion(upload)
+    set_versioning(client, bucket, "Suspended")
+    upload = put_with_spare_part()
+    client.put_object(**target, Body=CONTENT)
+    wait_for_deletion(upload)
+    versions = [version for key, version, _ in list_versions(client, bucket) if key == target["Key"]]
+    assert [read(client, **target, VersionId=version) for version in versions] == [CONTENT, CONTENT]
 
 
 CHECKS = (

@@ -51,8 +51,10 @@ def check_s3_promises(nr: Nornir) -> None:
             lambda c: c.session.request(f"{c.object_store.get_endpoint()}/{path}", method, **options).status_code
         )
 
-    for check in (*s3_promises.CHECKS, partial(s3_promises.a_private_bucket_has_private_parts, swift=swift)):
+    for check in s3_promises.CHECKS:
         s3_promises.run_in_bucket(client, check)
+    for check_with_swift in (s3_promises.a_private_bucket_has_private_parts, s3_promises.old_parts_are_deleted):
+        s3_promises.run_in_bucket(client, partial(check_with_swift, swift=swift))
 
 
 def s3_client(nr: Nornir) -> Any:

@@ -235,7 +235,7 @@ dangerous:
     tests:
       - tests/unit/openstack/swift/test_proxy_guards.py
   tasks/openstack/swift/s3_repairs.py:
-    danger: Keeps S3 from deleting or overwriting the parts and versions that an object needs.
+    danger: Deletes old parts, and keeps S3 from deleting or overwriting the parts and versions that an object needs.
     tests:
       - tests/unit/openstack/swift/test_s3_repairs.py
   tasks/openstack/swift/rings.py:

@@ -177,7 +177,9 @@ def test_annotations_can_be_read():
 def test_tasks_do_not_open_sockets_or_print(module: str) -> None:
     """Tasks reach hosts through `Node` and the clients. Reports show the results of tasks."""
     users = {name for name, path in FILES.items() if ".tasks" in name and f"import {module}\n" in path.read_text()}
-    assert users <= {"nornir_stack.tasks.openstack.swift.s3_filter"}  # it runs in Swift's proxy
+    assert users <= {
+        f"nornir_stack.tasks.openstack.swift.s3_{name}" for name in ("filter", "repairs")
+    }  # they run in Swift's proxy
 
 
 def test_public_names() -> None:

@@ -1,7 +1,8 @@
 """A filter for Swift's proxy. It corrects the requests that s3api makes to Swift. Written by nornir_stack.
 
 s3api keeps the parts of an upload in the container BUCKET+segments, and the finished object only refers to them. It overwrites or deletes
-parts that an object or a version still needs. It also loses track of versions when it deletes or lists them.
+parts that an object or a version still needs, and keeps those of an object that it replaces. It also loses track of versions when it
+deletes or lists them.
 
 The filter comes after the authentication, so its own requests have the rights of the client. The proxy imports this file, so it needs
 only Python's standard library. The corrections follow swift/common/middleware/s3api of Swift 2.35.
@@ -10,7 +11,9 @@ only Python's standard library. The corrections follow swift/common/middleware/s
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from io import BytesIO
 from typing import Any
@@ -95,11 +98,42 @@ class Request:
         return answer
 
 
+@dataclass
+class OldObject:
+    """An object in parts that a request may replace or delete. `query` selects it, and `timestamp` is its ID as a version."""
+
+    request: Request
+    query: dict[str, str]
+    upload: str
+    timestamp: str
+
+
 def filter_factory(_global_options: object, **_options: str) -> Callable[[Application], Application]:
     """Return the filter for Paste."""
 
     def wrap(application: Application) -> Application:
+        cleaning = threading.Lock()  # a list of objects to delete must not start a thousand parallel requests
+
         def respond(environment: dict[str, Any], start_response: Callable[..., object]) -> Iterable[bytes]:
+            old = _find_old_object(Request(application, dict(environment)), environment.get(EXCHANGE))
+            return forward(environment, start_response) if old is None else replace(old, environment, start_response)
+
+        def replace(old: OldObject, environment: dict[str, Any], start_response: Callable[..., object]) -> Iterator[bytes]:
+            body = forward(environment, start_response)
+            try:
+                yield from body
+            finally:
+                if hasattr(body, "close"):
+                    body.close()
+                # The client would not wait for 10,000 deletions. In the proxy, this is a thread of eventlet.
+                threading.Thread(target=clean, args=(old,), daemon=True).start()
+
+        def clean(old: OldObject) -> None:
+            with cleaning, suppress(_StoppedError):
+                if _is_gone(old):
+                    _delete_parts(old)
+
+        def forward(environment: dict[str, Any], start_response: Callable[..., object]) -> Iterable[bytes]:
             try:
                 answer = _repair(Request(application, environment), environment.get(EXCHANGE))
             except _StoppedError as stop:
@@ -146,6 +180,56 @@ def _repair_object(request: Request, client: Exchange) -> Answer | None:
         request.query = {}  # the object becomes an old version, which needs its parts
         return request.send()
     return None
+
+
+def _find_old_object(request: Request, client: Exchange | None) -> OldObject | None:
+    """Return the object in parts that a request would remove. Swift deletes only the parts in a manifest, and none for a PUT."""
+    if client is None or not request.key or request.container.endswith(_PARTS):
+        return None
+    is_deletion = request.method == "DELETE" and "multipart-manifest" in request.query
+    if not (is_deletion or request.method == "PUT"):
+        return None
+    query = {"symlink": "get"}
+    if "version-id" in request.query:
+        query["version-id"] = request.query["version-id"]
+    with suppress(_StoppedError):  # a client may have the right to write, but not to read
+        head = request.ask("HEAD", f"{request.container}/{request.key}", query)
+        if upload := _upload_of(head):
+            return OldObject(request, query, upload, head.headers["x-timestamp"])
+    return None
+
+
+def _upload_of(head: Answer) -> str:
+    """Return the upload whose parts an object needs, or an empty text. A copy has the ID too, but its own data."""
+    if head.headers.get("x-static-large-object", "").lower() != "true":
+        return ""
+    return head.headers.get("x-object-sysmeta-s3api-upload-id", "")
+
+
+def _is_gone(old: OldObject) -> bool:
+    """Tell whether Swift has something newer in the place of an object, and has not made a version of it."""
+    request = old.request
+    path = f"{request.container}/{request.key}"
+    head = request.ask("HEAD", path, old.query, HTTP_X_NEWEST="true")
+    # A 404 without a time does not prove a deletion: the servers with the object may be down.
+    if float(head.headers.get("x-backend-timestamp", "0").partition("_")[0]) <= float(old.timestamp):
+        return False
+    if _upload_of(head) == old.upload:
+        return False
+    if "x-versions-enabled" not in request.ask("HEAD", request.container, HTTP_X_NEWEST="true").headers:
+        return True
+    return request.ask("HEAD", path, {"symlink": "get", "version-id": old.timestamp}, HTTP_X_NEWEST="true").is_missing
+
+
+def _delete_parts(old: OldObject) -> None:
+    request = old.request
+    container = request.container + _PARTS
+    query = {"prefix": f"{request.key}/{old.upload}/", "delimiter": "/", "format": "json"}
+    listing = request.ask("GET", container, query)  # a page has 10,000 names, as many as an upload has parts
+    for entry in [] if listing.is_missing else json.loads(listing.body):
+        number = entry.get("name", "").rpartition("/")[2]
+        if number.isdecimal():
+            request.ask("DELETE", f"{container}/{query['prefix']}{number}")
 
 
 def _keeps_versions(request: Request) -> bool:

@@ -10,15 +10,28 @@ from nornir_stack.tasks.openstack.swift.s3_repairs import filter_factory
 
 LIST = "GET b?versions=&prefix=k&limit=1&format=json"
 HOOK = "swift.callback.slo_manifest_hook"
+OLD = {"X-Static-Large-Object": "True", "X-Object-Sysmeta-S3Api-Upload-Id": "u", "X-Timestamp": "1.00000"}
+NEWER = {"X-Backend-Timestamp": "2.00000"}
+PARTS = [{"name": "k/u/1"}, {"name": "k/u/an-upload-of-another-key"}, {"subdir": "k/u/2/"}]
+
+
+@pytest.fixture(autouse=True)
+def without_threads(monkeypatch):
+    monkeypatch.setattr("threading.Thread.start", lambda thread: thread.run())
 
 
 class Swift:
-    """Answers each request with the next of its answers, and then with 404."""
+    """Answers each request with the next of its answers, and then with 404. `old` is the object that a request would remove."""
 
-    def __init__(self, *answers):
-        self.answers, self.requests = list(answers), []
+    def __init__(self, *answers, old=404):
+        self.answers, self.requests, self.old = list(answers), [], old
 
     def __call__(self, environment, start_response):
+        if "symlink=get" in environment["QUERY_STRING"] and not self.requests:
+            start_response(
+                f"{self.old if isinstance(self.old, int) else 200} Reason", list(OLD.items()) if self.old is OLD else []
+            )
+            return []
         self.environment = environment
         path = environment["PATH_INFO"].removeprefix("/v1/a").lstrip("/")
         self.requests.append(f"{environment['REQUEST_METHOD']} {path}?{environment['QUERY_STRING']}".rstrip("?"))
@@ -151,3 +164,23 @@ def test_swifts_own_requests_pass():
     swift = Swift(204)
     assert swift.get("", "DELETE b/k?version-id=null") == 204
     assert swift.requests == ["DELETE b/k?version-id=null"]
+
+
+@pytest.mark.parametrize(
+    ("old", "afterwards", "is_deleted"),
+    [
+        (OLD, [NEWER, {}], True),
+        (OLD, [NEWER | OLD | {"X-Static-Large-Object": ""}, {}], True),  # a copy onto itself
+        (OLD, [NEWER, {"X-Versions-Enabled": "False"}, 404], True),
+        (OLD, [NEWER, {"X-Versions-Enabled": "True"}, 200], False),
+        (OLD, [NEWER | OLD, {}], False),
+        (OLD, [404, {}], False),
+        (OLD, [503, {}], False),
+        (403, [NEWER, {}], False),
+    ],
+)
+def test_parts_are_deleted_only_when_their_object_is_gone(old, afterwards, is_deleted):
+    swift = Swift(201, *afterwards, PARTS, old=old)
+    assert swift.get("PUT", "PUT b/k") == 201
+    deletions = [request for request in swift.requests if request.startswith("DELETE")]
+    assert deletions == (["DELETE b+segments/k/u/1"] if is_deleted else [])
