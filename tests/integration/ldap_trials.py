@@ -33,6 +33,7 @@ cat >slapd.conf <<X
 include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
 include /etc/ldap/schema/inetorgperson.schema
+attributetype ( 2.16.840.1.113730.3.1.610 NAME 'nsAccountLock' EQUALITY caseIgnoreMatch SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 )
 modulepath /usr/lib/ldap
 moduleload back_mdb
 pidfile /srv/directory/pid
@@ -81,6 +82,7 @@ userPassword: $2
 
 dn: uid=erika,cn=users,cn=accounts,dc=example,dc=test
 objectClass: inetOrgPerson
+objectClass: extensibleObject
 uid: erika
 cn: Erika
 sn: Mustermann
@@ -98,6 +100,11 @@ systemctl is-active -q directory || systemd-run -q --unit=directory slapd -d 0 -
 i=0; until nc -z "$1" 389; do i=$((i + 1)); [ $i -lt 100 ] || exit 1; sleep 0.1; done
 cat tls/ca.pem
 """
+_DISABLE = """
+set -e
+systemctl stop directory; cd /srv/directory
+rm data/*; sed '/^uid: erika/a nsAccountLock: TRUE' tree.ldif | slapadd -f slapd.conf
+"""
 
 
 def directory(lab: Lab, node: str = "out1", controller: str = "c1") -> dict[str, Any]:
@@ -113,6 +120,12 @@ def directory(lab: Lab, node: str = "out1", controller: str = "c1") -> dict[str,
         "ca": CA,
         "test_user": {"user": "erika", "password": Secret(literal=ERIKA)},
     }
+
+
+def disable_erika(lab: Lab, node: str, controller: str) -> None:
+    """Lock her account as FreeIPA does."""
+    enter(lab, node, _DISABLE)
+    directory(lab, node, controller)
 
 
 def started(lab: Lab) -> str:

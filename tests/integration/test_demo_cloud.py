@@ -164,7 +164,7 @@ def test_load_balancers_and_telemetry(demo: Demo) -> None:
 
 
 def test_a_user_of_a_directory_logs_in(demo: Demo) -> None:
-    """With her password in LDAP, she gets a token at the public name."""
+    """With her password in LDAP, she gets a token at the public name. It ends when the directory disables her."""
     hosts = demo.home / INVENTORY / "hosts.yaml"
     hosts.write_text(f"ldap1: {{hostname: 10.77.32.13, data: {{lab: {{image: directory}}}}}}\n{hosts.read_text()}")
     demo.type("lab up")
@@ -179,6 +179,15 @@ def test_a_user_of_a_directory_logs_in(demo: Demo) -> None:
     run_openstack(demo, "os role add --user erika --user-domain people --project main member")
     erika = f"--os-username erika --os-user-domain-name people --os-password {ldap_trials.ERIKA} --os-project-name main"
     assert run_openstack(demo, f"openstack {erika} server list -f value -c Name") == "hello\n"
+
+    token = {"X-Subject-Token": run_openstack(demo, f"openstack {erika} token issue -f value -c id").strip()}
+
+    def validate(cloud: Any) -> int:
+        return int(cloud.identity.get("/auth/tokens", headers=dict(token)).status_code)
+
+    assert demo.ask(validate) == 200
+    ldap_trials.disable_erika(demo.lab, "ldap1", "control1")
+    wait_for(lambda: demo.ask(validate) == 404, 240, "the end of her token")
 
 
 def test_a_new_public_name(demo: Demo) -> None:

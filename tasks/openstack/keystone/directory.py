@@ -12,6 +12,7 @@ from nornir_stack.value_parsers import as_address
 _TRY_DIRECTORY = read_script("try_directory.sh")
 _NO_CONNECTION = frozenset({"SERVER_DOWN", "CONNECT_ERROR", "TIMEOUT"})
 _TIMEOUT = 90.0
+_CAN_FILTER = "filters"
 
 
 @dataclass(frozen=True)
@@ -29,10 +30,13 @@ class Failure:
     text: str
 
 
-def require_directory(node: Node, name: str, domain: LdapDomain) -> None:
+def require_directory(node: Node, name: str, domain: LdapDomain) -> bool:
     """Connect to the directory, bind, find a user, and log in as the test user.
 
     A refused login is not repeated, because it counts towards the lock-out of that account (FreeIPA: six in a minute).
+
+    Returns:
+        Whether the directory can leave disabled users out of a search.
 
     Raises:
         RefusedError: A step failed. The error names the setting to correct.
@@ -45,14 +49,17 @@ def require_directory(node: Node, name: str, domain: LdapDomain) -> None:
         "password": domain.password.reveal(),
         "tree": domain.user_tree,
         "filter": f"(objectClass={domain.user_class}){domain.user_filter or ''}",
+        "enabled_filter": domain.enabled_filter,
         "name_attribute": domain.user_name,
         "test_user": domain.test_user and domain.test_user.user,
         "test_password": domain.test_user and domain.test_user.password.reveal(),
     }
     script = sh(_TRY_DIRECTORY, stdin=Secret(literal=json.dumps(settings)), label=f"try the directory {domain.url}")
-    if answer := node.read(script, timeout=_TIMEOUT).text:
+    answer = node.read(script, timeout=_TIMEOUT).text
+    if answer not in {"", _CAN_FILTER}:
         problem = explain_failure(Failure(**json.loads(answer)), domain)
         raise RefusedError(f"{node.name}: the directory of the domain {name} at {domain.url} {problem}")
+    return answer == _CAN_FILTER
 
 
 def find_authority(node: Node, domain: LdapDomain) -> str | None:

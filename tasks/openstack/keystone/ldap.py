@@ -112,24 +112,30 @@ def ldap_domain(task: Task, *, domain: str) -> Result[str]:
     configured = get_values(conf, "identity", "domain_config_dir") or (DOMAIN_FOLDER,)
     folder = interpolate(conf, "identity", configured[-1], "")
     path = f"{folder}/keystone.{domain}.conf"
-    try_directory(task, domain=domain)
+    old = read_text(node, path)
+    can_filter = try_directory(task, domain=domain).value
+    if can_filter is None:  # a dry run could not ask
+        can_filter = wanted.enabled_filter in old
     if not node.gate.pending:
         node.make_directory(folder, mode="0750", owner=_OWNER)
-    old = read_text(node, path)
-    options = domain_options(wanted, authority=find_authority(node, wanted))
+    options = domain_options(wanted, authority=find_authority(node, wanted), can_filter=can_filter)
     new = with_options(path, old, with_declared(task.host, path, options))
     write_own_file(node, path, new, mode=_MODE, owner=_OWNER)
-    identity: dict[str, Value] = {"domain_specific_drivers_enabled": True}
-    if not get_values(conf, "identity", "cache_time"):
-        identity["cache_time"] = LDAP_CACHE_SECONDS
-    edit_config(node, KEYSTONE_CONF, {"identity": identity})
+    sections: dict[str, dict[str, Value]] = {"identity": {"domain_specific_drivers_enabled": True}}
+    for section in ("identity", "token"):
+        if not get_values(conf, section, "cache_time"):
+            sections.setdefault(section, {})["cache_time"] = LDAP_CACHE_SECONDS
+    edit_config(node, KEYSTONE_CONF, sections)
     unit = _find_unit(task, node) if not node.gate.pending else _UNITS[0]
     node.run_task(system.restart_if_stale, unit=unit, files=[KEYSTONE_CONF, path, *([wanted.ca] if wanted.ca else ())])
     return node.result(path)
 
 
-def try_directory(task: Task, *, domain: str) -> None:
+def try_directory(task: Task, *, domain: str) -> Result[bool | None]:
     """Install Keystone's library for LDAP, and use the directory with it. This does not change Keystone.
+
+    Returns:
+        Whether the directory can leave disabled users out of a search. None: a dry run cannot tell.
 
     Raises:
         RefusedError: Keystone could not use the directory with the declared settings.
@@ -139,8 +145,8 @@ def try_directory(task: Task, *, domain: str) -> None:
     system.packages(task, present=LDAP_PACKAGES)
     if node.gate.pending:
         node.explain([f"The directory of {domain} is tried only after {LDAP_PACKAGES[0]} is installed."])
-    else:
-        require_directory(node, domain, get_ldap_domain(task.nornir.inventory, domain))
+        return node.result(None)
+    return node.result(require_directory(node, domain, get_ldap_domain(task.nornir.inventory, domain)))
 
 
 def check_ca_readable(task: Task, *, domain: str) -> None:
@@ -207,11 +213,15 @@ def domain_problems(clouds: Survey[DomainCheck], *, domain: str) -> list[str]:
     return problems
 
 
-def domain_options(wanted: LdapDomain, *, authority: str | None) -> Sections:
+def domain_options(wanted: LdapDomain, *, authority: str | None, can_filter: bool = False) -> Sections:
     """Return the options of the domain's file (Keystone's configuration reference, [ldap]).
 
     Since Ocata Keystone only reads directories, so no option is necessary for that.
     """
+    user_filter = wanted.user_filter
+    if can_filter and wanted.enabled_filter:
+        # Keystone accepts the token of a disabled user, but not that of a user whom it cannot find (TokenModel.mint).
+        user_filter = f"(&{user_filter or ''}{wanted.enabled_filter})"
     has_lock = wanted.user_enabled_attribute is not None
     lock: dict[str, Value] = {
         "user_enabled_attribute": wanted.user_enabled_attribute,
@@ -229,7 +239,7 @@ def domain_options(wanted: LdapDomain, *, authority: str | None) -> Sections:
             "user_objectclass": wanted.user_class,
             "user_id_attribute": wanted.user_id,
             "user_name_attribute": wanted.user_name,
-            "user_filter": wanted.user_filter,
+            "user_filter": user_filter,
             **lock,
             "group_tree_dn": wanted.groups or f"cn=groups,cn=accounts,{wanted.suffix}",
             "group_objectclass": wanted.group_class,

@@ -13,7 +13,7 @@ from nornir_stack.settings import AbsolutePath, SettingsProblem, Text, matching
 DomainName = Annotated[str, matching(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}", "the name of a domain, such as people")]
 Url = Annotated[str, matching(r"ldaps?://[^\s/,]+(,ldaps?://[^\s/,]+)*", "ldap://HOST or ldaps://HOST, several with commas")]
 Attribute = Annotated[str, matching(r"[A-Za-z][A-Za-z0-9-]*", "the name of an attribute, such as uid")]
-# Keystone's cache keeps a user enabled for so long after the directory has disabled it. The default is 600.
+# Keystone caches a user for so long after the directory has disabled it, and then a token for as long again. The default is 600.
 LDAP_CACHE_SECONDS = 60
 
 
@@ -42,7 +42,7 @@ class LdapDomain:
     user_id: Attribute = "uid"
     user_name: Attribute = "uid"
     user_filter: Text | None = None
-    # It is true for a disabled account. Keystone then also refuses the application credentials of that user. null: none
+    # It is true for a disabled account. Keystone then also refuses the tokens and credentials of that user. null: none
     user_enabled_attribute: Attribute | None = "nsAccountLock"
     groups: Text | None = None  # None: cn=groups,cn=accounts below the suffix
     group_class: Attribute = "groupOfNames"
@@ -53,6 +53,11 @@ class LdapDomain:
     def user_tree(self) -> str:
         """The DN below which the users are."""
         return self.users or f"cn=users,cn=accounts,{self.suffix}"
+
+    @property
+    def enabled_filter(self) -> str:
+        """The filter that leaves out disabled users, or an empty text."""
+        return f"(!({self.user_enabled_attribute}=TRUE))" if self.user_enabled_attribute else ""
 
     @property
     def starts_tls(self) -> bool:

@@ -1,8 +1,9 @@
 # shellcheck shell=sh
 # Use an LDAP directory as Keystone would: as its user, and with its library. The standard input has the settings as JSON.
-# Print the step that failed, the error's class and its text as JSON, or nothing. Each password is sent only once.
+# Print the step that failed, the error's class and its text as JSON. Without a failure, print `filters` if a search can leave out
+# disabled users. OpenLDAP finds no user with a filter whose attribute it does not know. Each password is sent only once.
 program=$(cat <<'END'
-import json, sys
+import contextlib, json, sys
 import ldap, ldap.filter
 
 given = json.load(sys.stdin)
@@ -30,11 +31,16 @@ try:
     link.simple_bind_s(given["user"], given["password"])
     step = "list"
     find("")
+    can_filter = False
+    if given["enabled_filter"]:
+        with contextlib.suppress(ldap.NO_RESULTS_RETURNED):
+            can_filter = bool(find(given["enabled_filter"]))
     if given["test_user"]:
         step = "find"
         dn = find(ldap.filter.filter_format("(%s=%s)", [given["name_attribute"], given["test_user"]]))
         step = "log in"
         link.simple_bind_s(dn, given["test_password"])
+    print("filters" if can_filter else "")
 except ldap.LDAPError as error:
     details = error.args[0] if error.args and isinstance(error.args[0], dict) else {}
     text = ": ".join(str(details[key]).strip() for key in ("desc", "info") if details.get(key))

@@ -10,6 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import Secret, UsageError, bind, hosts
+from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.keystone import ldap
 from nornir_stack.tasks.openstack.keystone.ldap import DOMAIN_FOLDER, KEYSTONE_CONF, create_domain, deploy_ldap, ldap_domain
 from tests.unit.maintenance.models import Systemd, plain_changes
@@ -161,5 +162,17 @@ def test_a_disabled_user_is_noticed_within_a_minute(cloud: Cloud) -> None:
     """The operator's own time for the cache stays."""
     cloud.site["ctl2"].files[KEYSTONE_CONF] = "[identity]\ncache_time = 5\n"
     assert cloud.site.run(deploy_ldap()).ok
-    assert "cache_time = 60\n" in cloud.site["ctl"].files[KEYSTONE_CONF]
+    for section in ("identity", "token"):
+        assert get_values(cloud.site["ctl"].files[KEYSTONE_CONF], section, "cache_time") == ("60",)
     assert "cache_time = 5\n" in cloud.site["ctl2"].files[KEYSTONE_CONF]
+
+
+@pytest.mark.parametrize(("answer", "expected"), [("filters", "(&(l=Bonn)(!(nsAccountLock=TRUE)))"), ("", "(l=Bonn)")])
+def test_keystone_does_not_find_a_disabled_user(cloud: Cloud, answer: str, expected: str) -> None:
+    """Only then does it refuse the tokens. A directory that does not know the attribute would find nobody with the filter."""
+    cloud.site.nr.inventory.hosts["cloud1"].data["keystone"] = {
+        "ldap_domains": {"people": PEOPLE | {"user_filter": "(l=Bonn)"}}
+    }
+    cloud.site["ctl"].answer("try the directory", answer)
+    assert cloud.site.run(deploy_ldap()).ok
+    assert get_values(cloud.site["ctl"].files[f"{DOMAIN_FOLDER}/keystone.people.conf"], "ldap", "user_filter") == (expected,)

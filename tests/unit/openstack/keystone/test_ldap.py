@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from nornir_stack import Node
 from nornir_stack import validation as schema
 from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.plugins import register_connections
@@ -137,7 +138,7 @@ def test_the_domain_file_is_where_keystone_reads_it(told: str, tmp_path: Path, m
     conf_file.write_text(f"[DEFAULT]\nbase = {tmp_path}\n[identity]\ndomain_config_dir = {told.format(tmp_path)}\n")
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setattr("nornir_stack.tasks.openstack.keystone.ldap.KEYSTONE_CONF", str(conf_file))
-    monkeypatch.setattr("nornir_stack.tasks.openstack.keystone.ldap.try_directory", lambda *_, **__: None)
+    monkeypatch.setattr("nornir_stack.tasks.openstack.keystone.ldap.try_directory", lambda task, **_: Node(task).result(False))
     register_connections()
     data: dict[str, Any] = {"here": {"connection": "local"}, "cloud1": {"keystone": {"ldap_domains": {"people": IPA}}}}
     nr = fleet({"controller": ["here"], "cloud": ["cloud1"]}, data)
