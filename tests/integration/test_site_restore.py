@@ -374,6 +374,13 @@ def test_a_lost_controller_comes_back(cloud: Cloud, later: dict[str, str]) -> No
     assert ask_neighbour(cloud, "young", BOOT_ID) == later["boot_of_young"]
 
 
+def test_the_nics_keep_their_order(cloud: Cloud, later: dict[str, str]) -> None:
+    """A hard reboot builds the guest from Nova's copy of the ports."""
+    query = f"SELECT network_info FROM nova.instance_info_caches WHERE instance_uuid = '{later['young']}'"  # noqa: S608  a UUID
+    ports = [nic["id"] for nic in json.loads(enter(cloud.lab, "control1", 'mariadb -N --raw -e "$1"', query))]
+    assert ports[1:] == [later["dual_port"]]
+
+
 def test_ports_that_were_attached_after_the_backup(cloud: Cloud, later: dict[str, str]) -> None:
     """One is on a stopped instance, and the other has an address from SLAAC. Nova can detach both."""
     alice = cloud.login("alice")

@@ -113,7 +113,8 @@ def write_changes(task: Task, *, changes: Changes) -> None:
         output = _run_program(node, "neutron", "write_neutron.py", {**request, "files": files}, "correct the ports")
         if not node.dry_run:
             node.explain(parse_lists(output.stdout)["refused"])
-    if changes.next_number or changes.instances or changes.stopped or changes.old_block_devices or changes.kept_volumes:
+    has_devices = changes.old_block_devices or changes.kept_volumes or changes.nics
+    if changes.next_number or changes.instances or changes.stopped or has_devices:
         api_database = topology.database_url("nova_api").reveal()
         _run_program(node, "nova", "write_nova.py", {**request, "api_database": api_database}, "correct the instances")
 

@@ -406,6 +406,14 @@ def test_a_port_follows_its_nic(ports, owner):
     assert plan(replace(WEB, ports=()), replace(DB, ports=ports)).port_owners == {NIC.id: owner}
 
 
+@pytest.mark.parametrize("ports", [(NIC, NEW_NIC), (NEW_NIC, NIC)])
+def test_the_nics_keep_their_order(ports):
+    """Nova sorts only the ports of which it has a record."""
+    assert plan(replace(WEB, ports=ports), DB).nics == {"web": [(port.id, port.mac) for port in ports]}
+    assert plan(replace(WEB, ports=ports), DB, ports={NIC.id: "web", NEW_NIC.id: "web"}).nics == {}
+    assert plan(WEB, replace(DB, ports=(NEW_NIC,))).nics == {}
+
+
 def test_a_disk_is_removed_without_harm_to_its_clones():
     rows = [
         {"image": "base", "size": GIB},

@@ -84,6 +84,7 @@ class Changes:
         old_block_devices: The records to delete in Nova, each as an instance and a volume.
         kept_volumes: The records in Nova, in the same form, whose volume must outlast the deletion of the instance.
         port_owners: The new instance of each port, or '' for none.
+        nics: The ports of each instance that has got one, with their MACs, in the order of its guest.
         notes: What now agrees again.
         warnings: What needs the operator.
     """
@@ -103,5 +104,6 @@ class Changes:
     attachments: list[NewAttachment] = field(default_factory=list)
     port_owners: dict[str, str] = field(default_factory=dict)
     ports: list[NewPort] = field(default_factory=list)
+    nics: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)

@@ -32,6 +32,17 @@ def plan_ports(changes: Changes, records: Records, guests: Mapping[str, Guest]) 
             changes.notes.append(
                 f"The port {uuid} is now {f'attached to {guests[instance].name}' if instance else 'detached'}."
             )
+    _order_nics(changes, guests, owners | {port.id: port.instance for port in changes.ports})
+
+
+def _order_nics(changes: Changes, guests: Mapping[str, Guest], owners: Mapping[str, str]) -> None:
+    """Tell Nova the order of a guest's NICs. It would take that of Neutron's list, and swap them at the next hard reboot."""
+    ports = {tap_name(port): port for port in owners}
+    receivers = {*changes.port_owners.values(), *(port.instance for port in changes.ports)}
+    for guest in guests.values():
+        nics = [(ports[tap], mac) for tap, mac in guest.nics.items() if tap in ports and owners[ports[tap]] == guest.id]
+        if guest.id in receivers and len(nics) > 1:
+            changes.nics[guest.id] = nics
 
 
 def _adopt(changes: Changes, records: Records, guest: Guest, port: GuestPort) -> None:

@@ -145,6 +145,16 @@ def attach_volume(admin: Any, attachment: dict[str, Any]) -> None:
         device.save()
 
 
+def record_nics(admin: Any, uuid: str, nics: list[list[str]]) -> None:
+    """Record the ports of an instance again. Nova sorts them by the IDs of these records (`_get_ordered_port_list`)."""
+    for port, mac in nics:
+        tag = None
+        if old := objects.VirtualInterface.get_by_uuid(admin, port):
+            tag = old.tag if old.instance_uuid == uuid else None
+            old.destroy()
+        objects.VirtualInterface(admin, uuid=port, instance_uuid=uuid, address=f"{mac}/{port}", tag=tag).create()
+
+
 def main() -> None:
     """Make all changes."""
     request = json.load(sys.stdin)
@@ -163,6 +173,8 @@ def main() -> None:
             create_instance(admin, change)
         else:
             update_instance(admin, change)
+    for uuid, nics in request["nics"].items():
+        record_nics(admin, uuid, nics)
     for uuid in request["stopped"]:
         instance = objects.Instance.get_by_uuid(admin, uuid)
         instance.vm_state, instance.task_state, instance.power_state = "stopped", None, power_state.SHUTDOWN
