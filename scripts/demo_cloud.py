@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import secrets
 import socket
 import sys
 from contextlib import suppress
@@ -21,11 +23,14 @@ if TYPE_CHECKING:
 INVENTORY = "inventory/demo-cloud"
 FLOATING_IP, SHELL_PORT = "10.77.32.100", 23
 IMAGE = Path("~/.local/state/nornir-stack/lab/stack/image").expanduser()
+PASSWORD = Path(
+    "~/.local/state/nornir-stack/lab/stack/secrets/shell"
+)  # of the instance. Each user of this machine reaches its port
 NEXT_STEPS = """
 The instance 'hello' runs {system}, and answers at its floating IP. To work with the cloud, stay in this folder:
 
   . .venv/bin/activate
-  nc {address} {port}                                    # a shell in the instance
+  cat {password} - | nc {address} {port}  # a shell in the instance
   nornir-stack check ceph.status -i {inventory}
   nornir-stack lab ssh control1 -i {inventory}
 
@@ -44,11 +49,21 @@ def prepare_container(task: Task) -> Result[None]:
     return node.result()
 
 
+def create_password() -> str:
+    """Write a new password for the shell to a private file, and return its line."""
+    line, file = f"{secrets.token_hex()}\n", PASSWORD.expanduser()
+    file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    file.touch(mode=0o600)
+    file.write_text(line)
+    return line
+
+
 def build_image(task: Task) -> Result[None]:
     """Build the image of the instance on this host, and copy it to this machine."""
     node = Node(task)
     if not (IMAGE / "disk").exists():
-        node.change(sh(read_script("demo_image.sh")), description="build a small image", keeps_connection=True)
+        digest = hashlib.sha256(create_password().encode()).hexdigest()
+        node.change(sh(read_script("demo_image.sh"), digest), description="build a small image", keeps_connection=True)
         IMAGE.mkdir(parents=True, exist_ok=True)
         for name in ("vmlinuz", "initrd", "disk"):
             (IMAGE / name).write_bytes(node.read("cat", f"/root/image/{name}").out)
@@ -57,8 +72,10 @@ def build_image(task: Task) -> Result[None]:
 
 def ask_instance(line: str, *, address: str = FLOATING_IP, timeout: float = 10.0) -> str:
     """Run a command line in the instance. Return its output, which is empty if the instance does not answer in time."""
+    file = PASSWORD.expanduser()
+    password = file.read_text() if file.exists() else ""
     with suppress(OSError), socket.create_connection((address, SHELL_PORT), timeout) as shell, shell.makefile() as output:
-        shell.sendall(f"{line}; exit\n".encode())
+        shell.sendall(f"{password}{line}; exit\n".encode())
         return output.read().strip()
     return ""
 
@@ -79,7 +96,9 @@ def main(words: list[str]) -> int:
     if report.ok:
         ask_system = partial(ask_instance, "uname -sr")
         wait_for(lambda: bool(ask_system()), _BOOT_SECONDS, f"an answer of the instance at {FLOATING_IP}")
-        print(NEXT_STEPS.format(system=ask_system(), address=FLOATING_IP, port=SHELL_PORT, inventory=INVENTORY))
+        print(
+            NEXT_STEPS.format(system=ask_system(), address=FLOATING_IP, port=SHELL_PORT, password=PASSWORD, inventory=INVENTORY)
+        )
     return report.exit_code
 
 

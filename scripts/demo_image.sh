@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Build /root/image on a host of the lab: a kernel, an initrd that only switches to the disk, and a disk with BusyBox.
-# The instance gets its address by DHCP, and has a shell without a login at port 23.
+# The instance gets its address by DHCP, and has a shell at port 23. $1 is the SHA-256 of the line that a client must send first.
+# Tests that leave it out get a shell without a password.
 set -eu
 rm -rf /root/image
 mkdir -p /root/image/early/bin /root/image/early/dev /root/image/early/disk /root/image/root/bin /root/image/root/dev /root/image/root/proc
@@ -33,14 +34,23 @@ busybox mount -t devtmpfs dev /dev
 busybox --install -s /bin
 ip link set eth0 up
 udhcpc -i eth0 -f -q -A 1 -s /dhcp
-exec nc -ll -p 23 -e sh
+exec nc -ll -p 23 -e /door
 END
+cat >root/door <<'END'
+#!/bin/sh
+if [ -s /digest ]; then
+    read -r password
+    [ "$(echo "$password" | sha256sum)" = "$(cat /digest)  -" ] || exit
+fi
+exec sh
+END
+printf %s "${1-}" >root/digest
 cat >root/dhcp <<'END'
 #!/bin/sh
 [ "$1" = bound ] || exit 0
 ip address add $ip/$mask dev eth0
 ip route add default via $router
 END
-chmod +x early/init root/init root/dhcp
+chmod +x early/init root/init root/door root/dhcp
 (cd early && find . | bin/busybox cpio -o -H newc >../initrd)
 mkfs.ext4 -q -d root disk 16M

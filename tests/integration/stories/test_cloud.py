@@ -7,6 +7,7 @@ import socket
 import ssl
 import struct
 import time
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
@@ -18,7 +19,7 @@ import nornir_stack
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.lab.saves import Save
 from nornir_stack.tasks import maintenance
-from scripts.demo_cloud import INVENTORY, ask_instance
+from scripts.demo_cloud import FLOATING_IP, INVENTORY, SHELL_PORT, ask_instance
 from tests.integration import saved_labs
 from tests.integration.broken_units import FAULTS, break_and_repair, list_probe_resources
 from tests.integration.cloud_lab import enter, last_writer_wins, well
@@ -79,6 +80,13 @@ def test_the_demo(demo: Demo) -> None:
     for host in ("host1", "control1"):
         memory = "cat /proc/[0-9]*/smaps_rollup 2>/dev/null | awk '/^Pss:/ { sum += $2 } END { print int(sum / 1024) }'"
         measured(f"{host} uses {enter(demo.lab, host, memory).strip()} MiB")
+
+
+def test_the_instance_wants_its_password(demo: Demo) -> None:
+    """Each user of this machine reaches its port."""
+    with socket.create_connection((FLOATING_IP, SHELL_PORT), 60) as shell, suppress(ConnectionResetError):
+        shell.sendall(b"a guess\necho open; exit\n")
+        assert shell.recv(100) == b""
 
 
 def test_it_is_saved(demo: Demo) -> None:
