@@ -2,12 +2,14 @@
 
 import time
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import astuple, replace
+from urllib.parse import urlsplit
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, write_own_file
+from nornir_stack.inventory import addresses_of
 from nornir_stack.tasks.galera.door import is_copy_bucket, plan_embedded_backup
 from nornir_stack.tasks.openstack.door import (
     CONTROLLER,
@@ -66,7 +68,7 @@ def backup(run: Run, *, confirm: str = "") -> None:
     """
     inventory = run.inventory
     get_topology(inventory)  # both raise for a cloud of another shape
-    get_store(inventory)
+    run.refuse(own_bucket_blockers(inventory, get_store(inventory)))
     require_whole_cloud(run, SAVED_HOSTS)
     states = run.read(host_state, SAVED_HOSTS, name="hosts", allow_missing=True)
     store = get_store(inventory, down=states.missing)
@@ -94,8 +96,18 @@ def backup(run: Run, *, confirm: str = "") -> None:
         run.warn([f"{store} is lost with the machine. Set 'host' or 'bucket' under 'site_backup' in the inventory."])
     record = LastBackup(is_elsewhere=is_elsewhere, store=str(store), label=saved[-1].label if saved else "")
     run.stage("record", [bind(record_backup, record=record)], hosts(*states))
-    if saved:
+    if saved and is_elsewhere:
         run.conclude(f"The cloud is saved in {store} as {describe_backup(saved[-1])}.")
+    elif saved:
+        run.conclude(f"The cloud has no backup off its machines. {store} has {describe_backup(saved[-1])}.")
+
+
+def own_bucket_blockers(inventory: Inventory, store: Store) -> list[str]:
+    """Refuse a bucket in the cloud's own S3. No restore could read it, and each backup would contain the earlier ones."""
+    virtual_ips = get_topology(inventory).virtual_ips
+    if store.bucket and urlsplit(store.bucket.url).hostname in {name.lower() for name in astuple(virtual_ips)}:
+        return [f"{store} is in the cloud that it would save. Name another place under 'site_backup'."]
+    return []
 
 
 def silent_host_blockers(states: Survey[HostState], inventory: Inventory, store: Store) -> list[str]:
@@ -192,10 +204,14 @@ def build_manifest(
 
 def _is_elsewhere(run: Run, store: Store) -> bool:
     """Tell whether the store survives the loss of any machine of the cloud."""
-    if store.bucket:
-        return True
     inventory = run.inventory
     machines = {machine_of(inventory, host) for host in SAVED_HOSTS.resolve(inventory)}
+    if store.bucket:
+        own_names = set()
+        for name, host in inventory.hosts.items():
+            if machine_of(inventory, name) in machines:
+                own_names |= {name, host.hostname, *map(str, addresses_of(host))}
+        return urlsplit(store.bucket.url).hostname not in own_names
     if machine_of(inventory, store.host) not in machines:
         return True
     return read_from(run, store.host, store_file_system, name="file system") in _NETWORK_FILE_SYSTEMS

@@ -328,6 +328,7 @@ def test_the_inventory_selects_projects(new_cloud: NewCloud) -> None:
         ({}, "nfs", 0),
         ({"host": "vault"}, "xfs", 0),
         ({"bucket": BUCKET}, "", 0),
+        ({"bucket": BUCKET | {"url": "http://172.16.99.11:9000"}}, "", 3),
     ],
 )
 def test_a_store_on_the_machine_is_a_warning(
@@ -335,7 +336,14 @@ def test_a_store_on_the_machine_is_a_warning(
 ) -> None:
     cloud = new_cloud(**settings)
     cloud.site["host1"].answer("stat -f", file_system)
-    assert cloud.site.run(site.backup()).exit_code == exit_code
+    report = cloud.site.run(site.backup())
+    assert report.exit_code == exit_code
+    assert report.answer.startswith("The cloud has no backup off its machines" if exit_code else "The cloud is saved")
+
+
+def test_a_bucket_in_the_cloud_itself_is_refused(new_cloud: NewCloud) -> None:
+    cloud = new_cloud(bucket=BUCKET | {"url": "https://shop.internal:8443"})
+    assert "is in the cloud that it would save" in cloud.site.refusal(site.backup())
 
 
 def test_a_store_is_created_only_where_none_has_been(new_cloud: NewCloud) -> None:
