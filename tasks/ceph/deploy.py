@@ -18,7 +18,7 @@ from nornir_stack.tasks.ceph.osds.plan import HostStorage, check_storage, list_d
 from nornir_stack.tasks.ceph.pools import raise_copies
 from nornir_stack.tasks.ceph.settings import CEPH, COPY_SECONDS, ceph_hosts, count_copies
 from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid
-from nornir_stack.tasks.system.door import synchronize_clocks
+from nornir_stack.tasks.system.door import require_admitted, synchronize_clocks
 
 
 @chain("ceph.deploy", hosts=CEPH)
@@ -34,6 +34,8 @@ def deploy(run: Run, *, confirm: str = "") -> None:
     storage = check_hosts(run)
     for host in storage.values():
         run.warn(undeclared_osd_warnings(host))
+    addresses = {name: str(ceph.address) for name, ceph in ceph_hosts(run.inventory).items()}
+    require_admitted(run, CEPH, service="Ceph", addresses=addresses)
     complete_cluster(run, storage, confirm)
 
 

@@ -10,6 +10,7 @@ lazy from nornir_stack.tasks.system.disks.state import Disk, read_disk
 lazy from nornir_stack.tasks.system.distributions import Family
 lazy from nornir_stack.tasks.system.facts import get_family, read_facts
 lazy from nornir_stack.tasks.system.files.templates import render_own_file
+lazy from nornir_stack.tasks.system.firewalls.cloud_rules import require_admitted
 lazy from nornir_stack.tasks.system.maintenance_hooks import Finding, RoleState, Upkeep, unchecked_hosts
 lazy from nornir_stack.tasks.system.metrics.clients import metrics_clients
 lazy from nornir_stack.tasks.system.metrics.textfile import write_textfile

@@ -7,11 +7,13 @@ from typing import TYPE_CHECKING, Any
 from unittest.mock import Mock
 
 import pytest
+from nornir.core.inventory import Group
 
 from nornir_stack import Node, bind, hosts
 from nornir_stack.tasks import ceph, system
 from nornir_stack.tasks.ceph.cluster import monitors
 from nornir_stack.tasks.ceph.users import clients
+from nornir_stack.tasks.system.firewalls.cloud_rules import CLOUD_RULES
 from tests.unit.ceph.model import GIB, CephModel, large_disk
 from tests.unit.scripted import lose_answer, reasons
 from tests.unit.system.disks import EXT4, UNUSABLE, WITH_DATA, disk, token_in
@@ -197,3 +199,10 @@ def test_a_deployment_without_a_last_answer_fails(scripted, monkeypatch) -> None
     model = CephModel(scripted, c1=FILE)
     lose_answer(monkeypatch, "result", "c1")
     assert model.site.run(ceph.deploy()).exit_code == 1
+
+
+def test_the_firewall_of_a_cloud_must_admit_the_hosts(scripted: Script) -> None:
+    model = CephModel(scripted, c1=FILE, c2=FILE)
+    model.site.nr.inventory.hosts["c1"].groups.append(Group("controller"))
+    model.site["c1"].files[CLOUD_RULES] = 'tcp dport 3300 ip saddr { 192.0.2.1/32 } accept comment "Ceph"'
+    assert "openstack.deploy_firewall" in model.site.refusal(ceph.deploy())

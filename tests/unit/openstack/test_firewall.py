@@ -27,6 +27,7 @@ from nornir_stack.tasks.openstack.firewall.ports import has_private_floating_ips
 from nornir_stack.tasks.openstack.firewall.rules import render_rules
 from nornir_stack.tasks.openstack.installation.steps import prepare_hosts
 from nornir_stack.tasks.openstack.neutron.deploy import deploy_networks, deploy_projects
+from nornir_stack.tasks.system.door import require_admitted
 from tests import ROOT
 from tests.unit.cli.clouds import init_cloud
 from tests.unit.openstack.cloud_hosts import ADDRESSES, cloud_fleet
@@ -206,6 +207,25 @@ def test_old_rules_are_updated_before_a_host_joins_ceph(site: Site, monkeypatch:
     site["control1"].files[RULES] = "old rules"
     report = site.run(chain(hosts=CLOUD)(prepare_hosts)())
     assert [stage.name for stage in report.stages if stage.changed] == ["openstack.deploy_firewall/firewall"]
+
+
+@pytest.mark.parametrize(("host", "service"), [("host1", "Ceph"), ("control1", "Galera")])
+def test_a_member_that_the_rules_deny_is_refused(site: Site, host: str, service: str) -> None:
+    """The clusters read the rules that this domain writes. A dry run that would update them goes on."""
+
+    @chain(hosts=CLOUD)
+    def join(run: Run, *, address: str, update: bool = False) -> None:
+        if update:
+            run.include(deploy_firewall())
+        require_admitted(run, hosts(host), service=service, addresses={host: MEMBER, "new": address})
+
+    assert site.run(join(address=INSTANCE)).ok
+    site.run(deploy_firewall())
+    site[host].files[RULES] = rules_of(site[host])
+    assert site.run(join(address=LATER_HOST)).ok
+    assert f"keeps new ({INSTANCE}) out of {service}" in reasons(site.run(join(address=INSTANCE)))
+    site[host].files[RULES] += "# old"
+    assert reasons(site.run(join(address=INSTANCE, update=True), dry_run=True)) == ""
 
 
 def test_a_dry_run_shows_the_new_rules_once(site: Site) -> None:
