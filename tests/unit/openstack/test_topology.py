@@ -91,6 +91,14 @@ def test_an_inventory_of_a_cloud_without_virtual_ips_loads_and_is_refused(roles,
     assert remedy in str(refusal.value)
 
 
+def test_the_check_of_the_inventory_names_the_conversion():
+    new, old = inventory(), inventory({"db": [], "loadbalancer": []})
+    del old.defaults.data["loadbalancer"]
+    for cloud, is_named in ((new, False), (old, True)):
+        problems = OpenStackSettings.check({"c1": settings_of(cloud.hosts["c1"], OpenStackSettings)}, cloud)
+        assert ("run site.convert_cloud" in str(list(problems))) == is_named
+
+
 def test_a_cloud_has_ovn_and_the_certificate_of_the_library_by_default():
     topology = get_topology(inventory())
     assert (topology.network_driver, topology.https) == ("ovn", True)
