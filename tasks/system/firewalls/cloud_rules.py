@@ -8,6 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Run, Selector, bind, find_text, role
 from nornir_stack.text import join_words
+from nornir_stack.value_parsers import AnyNetwork
 
 CLOUD_RULES = "/etc/nornir-stack/ports.nft"
 _ACCEPT = re.compile(r' saddr \{ (?P<sources>[^}]+) \} accept comment "(?P<service>[^"]+)"')
@@ -28,7 +29,7 @@ def check_admitted(task: Task, *, service: str, addresses: Mapping[str, str]) ->
     node = Node(task)
     if node.gate.pending:  # the run would have updated the rules
         return
-    networks = []
+    networks: list[AnyNetwork] = []
     for rule in _ACCEPT.finditer(find_text(node, CLOUD_RULES) or ""):
         if rule["service"] == service:
             networks += map(ip_network, rule["sources"].split(", "))
