@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
 
+from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack.arguments import Duration, check_texts, parses_arguments
@@ -88,6 +89,11 @@ class BaseNode:
     @property
     def name(self) -> str:
         return self.host.name
+
+    @property
+    def inventory(self) -> Inventory:
+        """The inventory, as Nornir gives it to the task."""
+        return self.task.nornir.inventory
 
     @property
     def dry_run(self) -> bool:

@@ -123,7 +123,7 @@ def _restart_garbd(node: Node) -> None:
 
 
 def _garbd_of(node: Node) -> Arbitrator:
-    product = _cluster_settings(node.task.nornir.inventory).product
+    product = _cluster_settings(node.inventory).product
     return product_on(node.name, product, get_family(node).name).arbitrator
 
 

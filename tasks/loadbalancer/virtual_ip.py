@@ -74,7 +74,7 @@ def public_route(node: Node, public: PublicAddress) -> None:
 
 
 def _render_public_unit(node: Node, public: PublicAddress, *, is_shared: bool) -> str:
-    routes = () if is_shared else list_public_routes(public, node.task.nornir.inventory)
+    routes = () if is_shared else list_public_routes(public, node.inventory)
     values = {**vars(public), "routes": routes, "table": PUBLIC_TABLE, "is_shared": is_shared}
     return render_template("public-address.service", values)
 

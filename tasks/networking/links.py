@@ -113,7 +113,7 @@ def check_settings(node: Node, now: NetworkState, created: Mapping[str, str]) ->
     """Return the declared network with that of the uplinks, or raise RefusedError. `created` has the devices of earlier runs."""
     settings = with_uplink_bridges(node.host, now, created)
     if node.host.has_parent_group("router"):
-        settings = with_upstream_routes(settings, node.task.nornir.inventory)
+        settings = with_upstream_routes(settings, node.inventory)
     found = networking_problems(node.name, settings, networks_of(node.host.defaults))
     _refuse([f"{NetworkSettings.key}.{problem.field}: {problem.text}" for problem in found], node)
     _refuse([*vlan_parent_blockers(settings, now), *ipv6_blockers(settings, now)], node)

@@ -254,7 +254,7 @@ def _arrived_parts(node: Node, identity: Identity) -> Mapping[str, str]:
     contents = read_backups(node) or StoreContents()
     for backup in contents.backups:
         is_same = backup.tags(SEAL) == identity.tags(SEAL)
-        if is_same and backup.repository == present_repository(node.task.nornir.inventory):
+        if is_same and backup.repository == present_repository(node.inventory):
             return backup.parts
     if node.dry_run:
         return {}

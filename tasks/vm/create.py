@@ -105,7 +105,7 @@ def _read_state(link: virConnect) -> HypervisorState:
 def _read_other_hypervisors(node: Node) -> dict[str, Mapping[str, DomainState]]:
     """Read the VMs of all other hypervisors. Raises ConnectError: otherwise two VMs could get the same address."""
     others: dict[str, Mapping[str, DomainState]] = {}
-    for name, host in node.task.nornir.inventory.hosts.items():
+    for name, host in node.inventory.hosts.items():
         if name == node.name or not host.has_parent_group("hypervisor"):
             continue
         others[name] = LibvirtClient(node, host=name).read(f"the VMs of {name}", read_domains)
@@ -139,10 +139,9 @@ def check_not_elsewhere(
 
 def _check_declarations(node: Node, vms: Mapping[str, VmSettings], state: HypervisorState) -> None:
     """Check everything that can be checked before the first change."""
-    inventory = node.task.nornir.inventory
     settings = settings_of(node.host, HypervisorSettings)
     for name, vm in vms.items():
-        host = inventory.hosts[name]
+        host = node.inventory.hosts[name]
         domain = state.domains.get(name)
         check_not_nova(name, domain.config if domain else "")
         if domain and not host.get("skip"):  # vm.deploy waits for its answer
@@ -155,7 +154,7 @@ def _check_declarations(node: Node, vms: Mapping[str, VmSettings], state: Hyperv
 
     needed = [reservation for reservation in reservations(state.domains) if reservation.vm not in vms]
     for name, vm in vms.items():
-        sizes = sizes_of(inventory.hosts[name], vm)
+        sizes = sizes_of(node.inventory.hosts[name], vm)
         needed.append(_reservation(name, sizes, state.domains.get(name)))
     capacity.check_capacity(
         hypervisor=node.name, cpus=state.cpus, memory=state.memory, reserved=settings.reserved, reservations=needed

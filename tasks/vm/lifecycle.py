@@ -152,7 +152,7 @@ def start(task: Task, *, vm: str, confirm: str = "") -> Result[bool]:
 def _check_off_elsewhere(node: Node, vm: str, confirm: str) -> None:
     """Raise RefusedError if another hypervisor runs the VM. For one that does not answer, the operator must vouch."""
     unreachable = []
-    for other in HYPERVISORS.resolve(node.task.nornir.inventory):
+    for other in HYPERVISORS.resolve(node.inventory):
         if other == node.name:
             continue
         try:

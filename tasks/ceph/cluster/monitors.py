@@ -46,7 +46,7 @@ _DROP_INS = {
 }
 
 
-def install(task: Task) -> Result[None]:
+def install(task: Task) -> None:
     """Install Ceph's packages and files on this host, and start its monitor if it has one."""
     node = Node(task)
     address = str(settings_of(task.host, Ceph).address)
@@ -63,7 +63,6 @@ def install(task: Task) -> Result[None]:
         node.run_task(system.service, unit=f"{target}.target", enabled=True)
     if has_file(node, monitor_folder(node)):
         start_monitor(node)
-    return node.result()
 
 
 def monitor_folder(node: Node) -> str:
@@ -127,7 +126,7 @@ def join_monitor(task: Task, *, seed: str) -> Result[None]:
 
 
 def _create_monitor(node: Node, *, seed: str) -> Result[None]:
-    inventory = node.task.nornir.inventory
+    inventory = node.inventory
     own = format_keyring(inventory, "mon.", MONITOR_CAPS)
     admin = format_keyring(inventory, "client.admin", ADMIN_CAPS)
     address = str(settings_of(node.host, Ceph).address)
@@ -143,7 +142,7 @@ def start_monitor(node: Node) -> None:
     node.run_task(system.service, unit=f"ceph-mon@{node.name}.service", state="started", enabled=True)
 
 
-def manager(task: Task) -> Result[None]:
+def manager(task: Task) -> None:
     """Run a manager on this host. One of the managers is active, and knows how full the OSDs are."""
     node = Node(task)
     entity, folder = f"mgr.{node.name}", f"/var/lib/ceph/mgr/ceph-{node.name}"
@@ -154,7 +153,6 @@ def manager(task: Task) -> Result[None]:
     write_own_file(node, f"{folder}/keyring", keyring, mode="0600", owner="ceph:ceph")
     restart_for_key(node, unit, f"{folder}/keyring")
     node.run_task(system.service, unit=unit, state="started", enabled=True)
-    return node.result()
 
 
 def restart_for_key(node: Node, unit: str, keyring: str) -> None:

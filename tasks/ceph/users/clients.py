@@ -22,7 +22,7 @@ def require_own_config(node: Node) -> None:
     """Raise RefusedError if ceph.conf names another cluster, whose clients and daemons on this host would lose it."""
     text = read_text(node, CONFIG)
     named = _FSID.findall(text)
-    fsid = derive_uuid(node.task.nornir.inventory, "fsid")
+    fsid = derive_uuid(node.inventory, "fsid")
     if named and set(named) != {fsid}:
         raise RefusedError(
             f"{node.name}: {CONFIG} belongs to the Ceph cluster {named[-1]}, not to {fsid}. If you changed 'ceph: secret', set"
@@ -36,10 +36,9 @@ def require_own_config(node: Node) -> None:
 
 def write_config(node: Node) -> None:
     """Name the cluster and its monitors in ceph.conf. Other options stay."""
-    inventory = node.task.nornir.inventory
     require_own_config(node)
-    monitors = ",".join(str(host.address) for host in ceph_hosts(inventory).values())
-    options = {"fsid": derive_uuid(inventory, "fsid"), "mon_host": monitors}
+    monitors = ",".join(str(host.address) for host in ceph_hosts(node.inventory).values())
+    options = {"fsid": derive_uuid(node.inventory, "fsid"), "mon_host": monitors}
     node.edit_ini(CONFIG, "global", options, ignore_pending=True)
 
 
@@ -51,7 +50,7 @@ def keyring_path(user: str) -> str:
 def write_keyring(node: Node, user: str, *, group: str) -> str:
     """Write the key of `client.USER` for the programs of a Unix group. Return the path of the file."""
     path = keyring_path(user)
-    keyring = format_keyring(node.task.nornir.inventory, f"client.{user}", {})
+    keyring = format_keyring(node.inventory, f"client.{user}", {})
     write_own_file(node, path, keyring, mode="0640", owner=f"root:{group}")
     return path
 
@@ -61,7 +60,7 @@ def install_client(node: Node, service: str) -> str:
     require_own_config(node)
     node.run_task(system.packages, present=("ceph-common",), no_start=True)
     write_config(node)
-    return write_keyring(node, derive_user(node.task.nornir.inventory, service), group=service)
+    return write_keyring(node, derive_user(node.inventory, service), group=service)
 
 
 def ceph_user(task: Task, *, entity: str, caps: Mapping[str, str]) -> None:

@@ -94,7 +94,7 @@ def _read_member(node: Node, ask: Sequence[str]) -> Member:
     targets = " ".join(f"{address}/{port}" for address, port in peers)
     arguments = (datadir, product.unit, product.bootstrap_unit, galera.data_mount or "", targets, galera.vendor.option_groups)
     seen = probe.parse_probe(node.read(sh(probe.SCRIPT, *arguments, label="read the member's state")).out)
-    if probe.LONE_BOOTSTRAP in seen.leftovers and has_one_vote(node.task.nornir.inventory):
+    if probe.LONE_BOOTSTRAP in seen.leftovers and has_one_vote(node.inventory):
         seen = replace(seen, leftovers=tuple(path for path in seen.leftovers if path != probe.LONE_BOOTSTRAP))
     node.gate.recent(_OPTIONS, lambda: seen.options, max_age=0)
     status, variables, error = _read_wsrep(node) if seen.processes else (None, None, "")
@@ -150,9 +150,8 @@ def _peer_ports(node: Node, galera: Galera, ask: Sequence[str]) -> dict[tuple[st
 
     A server outside of the inventory may be an arbitrator, which also listens on port 4567.
     """
-    inventory = node.task.nornir.inventory
-    members = member_addresses(inventory, galera.cluster_name)
-    known = {*members.values(), *inventory.hosts}
+    members = member_addresses(node.inventory, galera.cluster_name)
+    known = {*members.values(), *node.inventory.hosts}
     found = {(members[name], port): name for name in ask if name in members and name != node.name for port in _MEMBER_PORTS}
     return found | {(name, _SQL_PORT): name for name in ask if name not in known}
 

@@ -166,9 +166,8 @@ def start_service(
 
 def _donor_size_commands(node: Node) -> dict[str, Command]:
     """Return for each other member a command that prints the bytes of an SST from it."""
-    inventory = node.task.nornir.inventory
-    others = [name for name in DB.resolve(inventory) if name != node.name]
-    return {name: sh(_SST_BYTES, settings_of(inventory.hosts[name], Galera).datadir, "donor") for name in others}
+    others = [name for name in DB.resolve(node.inventory) if name != node.name]
+    return {name: sh(_SST_BYTES, settings_of(node.inventory.hosts[name], Galera).datadir, "donor") for name in others}
 
 
 def _wait_after_boot(node: Node, seconds: int) -> None:

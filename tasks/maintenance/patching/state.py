@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, read_script, sh
+from nornir_stack import Node, RefusedError, Result, join_words, read_script, sh
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
 from nornir_stack.tasks.maintenance.health.checks.packages import find_package_error
 from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
@@ -13,7 +13,6 @@ from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_section
 from nornir_stack.tasks.maintenance.patching.restarts import Restart, parse_restarts
 from nornir_stack.tasks.maintenance.roles import upkeep_of
 from nornir_stack.tasks.system.door import RoleState, own_boot_id
-from nornir_stack.text import join_words
 
 # The order of patching. The first role of a host counts.
 ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")

@@ -53,8 +53,7 @@ def read_guests(run: Run, survivors: Sequence[str]) -> list[Guest]:
     """Return the guests of these compute nodes. Refuse if one runs twice."""
     if not survivors:
         return []
-    answers = run.read(list_guests, hosts(*survivors), name="guests")
-    answers.require_all()
+    answers = run.read(list_guests, hosts(*survivors), name="guests").require_all()
     guests = [guest for host in survivors for guest in answers[host]]
     run.refuse(twin_blockers(guests))
     return guests
@@ -67,10 +66,8 @@ def reconcile_databases(run: Run, controller: str, guests: Sequence[Guest], surv
     run.include(databases_in_cluster())  # it sets their passwords
     run.stage("passwords", [replace_passwords], hosts(controller))
 
-    records = run.read(read_records, hosts(member), name="records")
-    records.require_all()
-    disks = run.read(describe_disks, hosts(ceph_host), name="disks")
-    disks.require_all()
+    records = run.read(read_records, hosts(member), name="records").require_all()
+    disks = run.read(describe_disks, hosts(ceph_host), name="disks").require_all()
     changes = plan_agreement(records[member], guests, disks[ceph_host], survivors)
     run.stage("reconcile", [bind(write_changes, changes=changes)], hosts(controller))
     if changes.reallocated:
@@ -120,7 +117,7 @@ def write_changes(task: Task, *, changes: Changes) -> None:
 
 
 def _run_program(node: Node, service: str, program: str, request: Mapping[str, Any], description: str) -> Output:
-    database = get_topology(node.task.nornir.inventory).database_url(service).reveal()
+    database = get_topology(node.inventory).database_url(service).reveal()
     stdin = Secret(literal=json.dumps({**request, "database": database}))
     script = sh(_RUN, service, read_script(f"programs/{program}"), stdin=stdin, label=program)
     return node.change(script, description=description, timeout=_PROGRAM_SECONDS)

@@ -73,5 +73,5 @@ def finish_restore(run: Run, *, ceph_host: str) -> dict[str, str]:
 
 def require_saved_driver(node: Node, read_saved: Callable[[str], str]) -> None:
     """Raise RefusedError if a backup is from a cloud with another network driver. `read_saved` returns a file of its controller."""
-    declared = get_topology(node.task.nornir.inventory).network_driver
+    declared = get_topology(node.inventory).network_driver
     require_same_driver(node, declared, ml2_driver(read_saved(ML2_CONF)))

@@ -78,13 +78,12 @@ def compact_phase(task: Task) -> Result[Phase]:
     return run.node.result(run.read_record().phase)
 
 
-def invalidate_dump(task: Task) -> Result[None]:
+def invalidate_dump(task: Task) -> None:
     """Mark the dump of an earlier run as outdated, unless the database was dropped. Other hosts wrote since."""
     run = _Compaction(task)
     record = run.read_record()
     if record.phase:
         run.write_record(record_stop(record, ()))
-    return run.node.result()
 
 
 class _Compaction:

@@ -24,7 +24,7 @@ _READ_SECONDS = 600.0
 def set_libvirt_keys(node: Node, keys: Mapping[str, Secret]) -> None:
     """Give libvirt the keys of these users."""
     for user, key in keys.items():
-        uuid = libvirt_secret(node.task.nornir.inventory, user)
+        uuid = libvirt_secret(node.inventory, user)
         if not succeeds(node, sh(_HAS_KEY, uuid, stdin=key, label=f"compare the key of {user} in libvirt")):
             node.change(sh(_SET_KEY, uuid, user, stdin=key), description=f"give libvirt the key of {user}", idempotent=True)
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, Run, Secret, Selector, bind, chain, hosts
+from nornir_stack import Node, Run, Secret, Selector, bind, chain, hosts, join_words
 from nornir_stack.tasks.ceph.door import ceph_keyring_path, ceph_service_keys, connected_ceph_users, revoke_ceph_users
 from nornir_stack.tasks.openstack.ceph.users import LIBVIRT_SERVICES, SERVICES_IN_CEPH, current_user, libvirt_secret, service_of
 from nornir_stack.tasks.openstack.ceph_access.attachments import move_attachments
@@ -19,7 +19,6 @@ from nornir_stack.tasks.openstack.ceph_access.libvirt_keys import (
     remove_libvirt_keys,
 )
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, get_topology
-from nornir_stack.text import join_words
 
 _CONCERNED = CLOUD_CEPH | CONTROLLER | COMPUTE
 _REBOOT = (

@@ -52,7 +52,7 @@ def read_contents(task: Task) -> Result[Contents]:
 
 
 def _read_endpoints(node: Node) -> tuple[Endpoint, ...]:
-    region = controller_settings(node.task.nornir.inventory).region
+    region = controller_settings(node.inventory).region
     return tuple(Endpoint(**row) for row in MySqlClient(node).read(_ENDPOINTS, region))
 
 

@@ -15,7 +15,7 @@ from nornir_stack.tasks.openstack.conversion.old_cloud import OldCloud
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.proxies.access_files import access_folder
 from nornir_stack.tasks.openstack.services.topology_values import VirtualIps
-from nornir_stack.tasks.openstack.topology import address_of, get_topology
+from nornir_stack.tasks.openstack.topology import address_of, get_topology, get_virtual_ips
 from nornir_stack.value_parsers import as_address
 
 DATADIR = "/var/lib/mysql"  # of Debian's MariaDB. Galera takes the data over where they are
@@ -25,13 +25,13 @@ _PLACEHOLDERS = ("FREE_ADDRESS", "ANOTHER_FREE_ADDRESS")
 def is_declared(inventory: Inventory, old: OldCloud) -> bool:
     """Tell whether the inventory has the virtual IPs, and nothing that only an old cloud had."""
     controller = inventory.hosts[old.controller]
-    return _declared_addresses(controller) is not None and not _old_settings(controller).get("dns_name")
+    return get_virtual_ips(controller) is not None and not _old_settings(controller).get("dns_name")
 
 
 def find_addresses(inventory: Inventory, old: OldCloud) -> VirtualIps:
     """Return the declared virtual IPs, or else propose some. Users keep the name that they know."""
     controller = inventory.hosts[old.controller]
-    if declared := _declared_addresses(controller):
+    if declared := get_virtual_ips(controller):
         return declared
     cloud = next(iter(CLOUD.resolve(inventory)), "cloud")
     internal, public = islice(_free_addresses(inventory, controller), 2)
@@ -53,20 +53,6 @@ def _old_settings(controller: Host) -> Mapping[str, Any]:
     for source in (*reversed(controller.extended_groups()), controller):
         settings |= source.data.get("openstack") or {}
     return settings
-
-
-def _declared_addresses(controller: Host) -> VirtualIps | None:
-    if not LOADBALANCER.matches(controller):
-        return None
-    balancer = settings_of(controller, LoadBalancer)
-    if balancer.public is None:
-        return None
-    return VirtualIps(
-        internal_address=str(balancer.virtual_address),
-        internal_name=str(balancer.name),
-        public_address=str(balancer.public.address),
-        public_name=balancer.public.name,
-    )
 
 
 def _find_network(inventory: Inventory, controller: Host) -> str | None:

@@ -27,7 +27,7 @@ def list_servers(node: Node) -> list[str]:
     """List the units of this host that have the ports of HAProxy, use the databases, or cache their rows. No instance needs them."""
     units = []
     if CONTROLLER.matches(node.host):
-        topology = get_topology(node.task.nornir.inventory)
+        topology = get_topology(node.inventory)
         units += ["apache2", "memcached"]
         for service in topology.services:
             units += [*service.units, *service.driver_units(topology)]

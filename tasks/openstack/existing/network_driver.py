@@ -18,7 +18,7 @@ def require_node_driver(node: Node, declared: str) -> None:
     """Raise RefusedError if a network or compute node cannot have the declared driver."""
     other, unit = ("openvswitch", OVS_AGENT) if declared == "ovn" else ("ovn", OVN_HOST)
     is_used = observe(node, "systemctl", "is-enabled", f"{unit}.service", exit_codes=None).text == "enabled"
-    if not is_used and not is_own_cloud(node.task.nornir.inventory):  # Pacemaker starts units that are not enabled
+    if not is_used and not is_own_cloud(node.inventory):  # Pacemaker starts units that are not enabled
         is_used = is_active(node, f"{unit}.service")
     require_same_driver(node, declared, other if is_used else "")
 

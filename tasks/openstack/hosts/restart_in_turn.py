@@ -29,7 +29,7 @@ def take_turns(run: Run, name: str, task: Callable[..., object], order: Sequence
 
 def start_member(node: Node, unit: MemberUnit) -> None:
     """Start a member. The only one also restarts for new files, but one of several waits for `restart_stale_members`."""
-    if len(CONTROLLER.resolve(node.task.nornir.inventory)) == 1:
+    if len(CONTROLLER.resolve(node.inventory)) == 1:
         node.run_task(system.restart_if_stale, unit=unit.name, files=unit.files)
     else:
         node.run_task(system.service, unit=unit.name, state="started", enabled=True)

@@ -10,9 +10,9 @@ from nornir.core.task import Task
 from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey, UsageError, bind, chain, hosts, read_script, sh
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks import system
+from nornir_stack.tasks.openstack.services.keystone import KEYSTONE_CONF
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 
-KEYSTONE_CONF = "/etc/keystone/keystone.conf"
 FOLDER = "/etc/keystone/fernet-keys"
 _DAY = 86400
 # Defaults of keystone.conf: the number of keys, the lifetime of a token in seconds, and for how long services accept an expired

@@ -37,11 +37,11 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settin
 from nornir_stack.tasks.openstack.keystone.directory import find_authority, require_directory
 from nornir_stack.tasks.openstack.keystone.login_form import ask_for_domain
 from nornir_stack.tasks.openstack.keystone.settings import LDAP_CACHE_SECONDS, KeystoneSettings, LdapDomain, TestUser
+from nornir_stack.tasks.openstack.services.keystone import KEYSTONE_CONF
 from nornir_stack.tasks.openstack.settings import Value
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from nornir_stack.text import did_you_mean
 
-KEYSTONE_CONF = "/etc/keystone/keystone.conf"
 DOMAIN_FOLDER = "/etc/keystone/domains"  # default of domain_config_dir
 _OWNER, _MODE = "root:keystone", "0640"
 # Keystone runs as its own unit or in the web server.

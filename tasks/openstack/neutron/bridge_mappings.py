@@ -53,7 +53,7 @@ def bridge_mappings(task: Task, *, mappings: Mapping[str, str] | None = None) ->
 def check_mappings(node: Node, mappings: Mapping[str, str]) -> None:
     """Raise RefusedError if the host cannot get these mappings. Call this before the first bridge is created."""
     if not node.gate.pending:
-        is_ovn = controller_settings(node.task.nornir.inventory).network_driver == "ovn"
+        is_ovn = controller_settings(node.inventory).network_driver == "ovn"
         plan = plan_ovn_mappings if is_ovn else plan_bridge_mappings
         plan(node, mappings)
 

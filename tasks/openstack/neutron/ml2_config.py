@@ -48,11 +48,10 @@ def allow_provider_networks(node: Node) -> None:
     text = find_text(node, ML2_CONF)
     if text is None:
         raise RefusedError(f"{node.name}: {ML2_CONF} does not exist. Run neutron.ml2_config on the host of Neutron's server.")
-    inventory = node.task.nornir.inventory
-    neutron = cloud_settings(inventory, NeutronSettings)
+    neutron = cloud_settings(node.inventory, NeutronSettings)
     changes = ml2_changes(with_declared_text(node.host, ML2_CONF, text), neutron.provider_networks.values())
     require_as_declared(node.host, ML2_CONF, changes)
-    if controller_settings(inventory).network_driver == "ovn":
+    if controller_settings(node.inventory).network_driver == "ovn":
         changes["ovn"] = {"dns_servers": ",".join(neutron.name_servers)}
     edit_config(node, ML2_CONF, changes)
 

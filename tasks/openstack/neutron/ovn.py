@@ -155,7 +155,7 @@ def _require_own_certificate(node: Node, certificate: str | None) -> None:
 
 def write_chassis_certificate(node: Node) -> None:
     """Write the certificate of this host for the southbound database, and that of its CA."""
-    authority = derive_authority(cloud_password(node.task.nornir.inventory, "ovn authority"))
+    authority = derive_authority(cloud_password(node.inventory, "ovn authority"))
     write_host_certificate(node, authority, node.name, ca=AUTHORITY, path=CERTIFICATE, owner="root:root")
 
 
@@ -204,5 +204,5 @@ def probe_controllers(node: Node, target: str) -> None:
 
 def _client(node: Node, program: str) -> tuple[str, ...]:
     """Return the beginning of a command. OVN's clients would refuse a member that is not the leader."""
-    is_cluster = program != "ovs-vsctl" and len(CONTROLLER.resolve(node.task.nornir.inventory)) > 1
+    is_cluster = program != "ovs-vsctl" and len(CONTROLLER.resolve(node.inventory)) > 1
     return (program, _TIMEOUT, "--no-leader-only") if is_cluster else (program, _TIMEOUT)

@@ -51,7 +51,7 @@ _MEMBER = re.compile(r"^ +\w+ \(\w+ at ssl:([\d.]+):\d+\)", re.MULTILINE)
 
 def write_client_certificate(node: Node, user: str) -> str:
     """Write the certificate by which a Unix user of this controller reaches the databases. Return its path."""
-    authority = derive_authority(cloud_password(node.task.nornir.inventory, "ovn controller authority"))
+    authority = derive_authority(cloud_password(node.inventory, "ovn controller authority"))
     path = ovn_certificate(user)
     write_host_certificate(node, authority, node.name, ca=_CONTROLLER_AUTHORITY, path=path, owner=f"root:{user}")
     return path
@@ -100,7 +100,7 @@ def format_options(address: str, addresses: list[str], seed: str) -> str:
 
 def _start(node: Node, *, seed: str) -> None:
     """Write the options and start the programs. A member that has joined keeps its seed, so that it does not restart for that."""
-    addresses = list(_controllers(node.task.nornir.inventory))
+    addresses = list(_controllers(node.inventory))
     earlier = re.search(r"--db-nb-cluster-remote-addr=(\S+)", read_text(node, _OPTIONS))
     text = format_options(address_of(node.host), addresses, seed or (earlier[1] if earlier else ""))
     node.check_replaceable(_OPTIONS, text, header=_HEADER)

@@ -82,7 +82,7 @@ def console_config(task: Task) -> None:
     apply_files(task, files={NOVA_CONF: with_declared(task.host, NOVA_CONF, sections)})
 
 
-def console_proxy(task: Task) -> Result[None]:
+def console_proxy(task: Task) -> None:
     """Install, enable and start the SPICE proxy."""
     node = Node(task)
     family = get_family(node).name
@@ -94,7 +94,6 @@ def console_proxy(task: Task) -> Result[None]:
     ):
         node.run_task(system.service, unit="nova-novncproxy.service", state="stopped", enabled=False)
     node.run_task(system.service, unit=_UNITS[family], state="started", enabled=True)
-    return node.result()
 
 
 def set_proxy_type(lines: list[str]) -> list[str]:

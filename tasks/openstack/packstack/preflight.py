@@ -13,6 +13,7 @@ from nornir_stack.tasks.openstack.packstack.answers import VOLUME_GROUP
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings, get_controller
 from nornir_stack.tasks.openstack.topology import COMPUTE, NETWORK, STORAGE, address_of
 from nornir_stack.tasks.storage.door import Storage
+from nornir_stack.text import parse_lists
 
 _READ_FACTS = read_script("read_host_facts.sh")
 _TIMEOUT = 300.0
@@ -85,19 +86,16 @@ def packstack_hosts(inventory: Inventory) -> tuple[str, ...]:
 
 def parse_facts(text: str) -> HostFacts:
     """Parse the output of read_host_facts.sh."""
-    found: dict[str, list[str]] = {}
-    for line in text.splitlines():
-        name, _, value = line.partition(" ")
-        found.setdefault(name, []).append(value)
+    found = parse_lists(text)
     return HostFacts(
-        network_manager=tuple(found.get("networkmanager", ())),
-        nics=tuple(found.get("nic", ())),
-        hostname="".join(found.get("hostname", ())),
-        addresses=tuple(dict.fromkeys(found.get("address", ()))),
-        volume_groups=tuple(found.get("group", ())),
+        network_manager=tuple(found["networkmanager"]),
+        nics=tuple(found["nic"]),
+        hostname="".join(found["hostname"]),
+        addresses=tuple(dict.fromkeys(found["address"])),
+        volume_groups=tuple(found["group"]),
         program="program" in found,
         key="key" in found,
-        reaches=tuple(found.get("reaches", ())),
+        reaches=tuple(found["reaches"]),
     )
 
 

@@ -106,7 +106,7 @@ def certificate_files(node: Node, topology: Topology) -> tuple[str, str]:
     if isinstance(topology.https, HttpsCertificate):
         require_certificate(node, topology.https, topology.public_host)
         return topology.https.certificate, topology.https.key
-    authority = cloud_authority(node.task.nornir.inventory)
+    authority = cloud_authority(node.inventory)
     write_host_certificate(
         node, authority, *names, ca=AUTHORITY, path=_LIBRARY_CERTIFICATE, owner="root:root", for_browsers=True
     )

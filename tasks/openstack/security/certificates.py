@@ -62,10 +62,9 @@ def trust_authority(task: Task) -> None:
 
 def write_service_certificate(node: Node, path: str, *, group: str) -> None:
     """Write a certificate for the internal virtual IP and for this host. Any host behind that address may answer for it."""
-    inventory = node.task.nornir.inventory
-    virtual_ips = get_topology(inventory).virtual_ips
+    virtual_ips = get_topology(node.inventory).virtual_ips
     names = [virtual_ips.internal_name, virtual_ips.internal_address, address_of(node.host)]
-    authority = cloud_authority(inventory)
+    authority = cloud_authority(node.inventory)
     write_host_certificate(node, authority, *names, ca=AUTHORITY, path=path, owner=f"root:{group}", for_browsers=True)
 
 
@@ -75,7 +74,7 @@ def write_rabbitmq_certificates(node: Node) -> None:
     After a change of the secret, `replace_authority` must run first. Otherwise the members would not trust each other.
     """
     write_service_certificate(node, RABBITMQ_CERTIFICATE, group="rabbitmq")
-    authority = erlang_authority(node.task.nornir.inventory)
+    authority = erlang_authority(node.inventory)
     name = short_name(node.name)
     write_host_certificate(
         node, authority, name, ca=ERLANG_AUTHORITY, path=ERLANG_CERTIFICATE, owner="root:rabbitmq", for_browsers=True
@@ -95,7 +94,7 @@ def write_qemu_certificates(node: Node) -> None:
             f"{node.name}: {QEMU_FOLDER} has certificates of others, and live migrations need this folder. Move them to another"
             " folder, and name it in /etc/libvirt/qemu.conf for what uses them, such as vnc_tls_x509_cert_dir."
         )
-    authority, owner = cloud_authority(node.task.nornir.inventory), "root:libvirt-qemu"
+    authority, owner = cloud_authority(node.inventory), "root:libvirt-qemu"
     write_host_certificate(
         node, authority, address_of(node.host), ca=authority_file, path=key_file, owner=owner, for_browsers=True
     )

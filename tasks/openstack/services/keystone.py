@@ -8,12 +8,12 @@ from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, C
 from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
-_CONF = "/etc/keystone/keystone.conf"
+KEYSTONE_CONF = "/etc/keystone/keystone.conf"
 
 
 def _configuration(topology: TopologyValues) -> Files:
     return {
-        _CONF: {
+        KEYSTONE_CONF: {
             "database": {"connection": topology.database_url("keystone")},
             "token": {"provider": "fernet"},
             **BEHIND_PROXY,
@@ -30,13 +30,13 @@ def _configuration(topology: TopologyValues) -> Files:
 
 KEYSTONE = Service(
     name="keystone",
-    restart_rules=(RestartRule((_CONF,), ("keystone|apache2",), ("openstack-keystone|httpd",)),),
+    restart_rules=(RestartRule((KEYSTONE_CONF,), ("keystone|apache2",), ("openstack-keystone|httpd",)),),
     needed=lambda _: True,
     packages=("keystone", "python3-pymysql", "python3-memcache", "memcached"),
     units=("keystone",),
     configuration=_configuration,
     # Five wrong passwords lock a user for 15 minutes. `register_services` exempts the services and the library's own user.
-    defaults={_CONF: {"security_compliance": {"lockout_failure_attempts": 5, "lockout_duration": 900}}},
+    defaults={KEYSTONE_CONF: {"security_compliance": {"lockout_failure_attempts": 5, "lockout_duration": 900}}},
     private_files=("keystone.conf", "logging.conf"),
     files_owner="keystone",
     uwsgi=("/etc/keystone/keystone-uwsgi.ini",),

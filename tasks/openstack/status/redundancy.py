@@ -186,7 +186,7 @@ def _controller_risks(node: Node, works: Mapping[str, bool]) -> dict[str, str]:
         risks[MESSAGES] = f"a queue would stop without {node.name}"
     if works[NETWORKS] and has_router_without_standby(node):
         risks[GATEWAYS] = "a router does not have a second gateway"
-    if drained := backend_status(node.task).value.drained.intersection(CLOUD_DB.resolve(node.task.nornir.inventory)):
+    if drained := backend_status(node.task).value.drained.intersection(CLOUD_DB.resolve(node.inventory)):
         risks[DATABASE] = f"{min(drained)} is still drained"
     return risks
 

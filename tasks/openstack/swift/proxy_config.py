@@ -102,14 +102,13 @@ def keystone_urls(text: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(url.replace(f":{KEYSTONE_ADMIN_PORT}", f":{_KEYSTONE_PORT}") for url in urls))
 
 
-def parse_login(text: str, keystone: str, password: str = "", *, user: str = "") -> KeystoneLogin:
+def parse_login(text: str, keystone: str, password: str = "") -> KeystoneLogin:
     """Return the login in the file, from today's or old options.
 
     Args:
         text: The file.
         keystone: Keystone's URL.
         password: Replaces the password in the file.
-        user: Replaces the user in the file.
 
     Raises:
         RefusedError: The password is missing.
@@ -123,7 +122,7 @@ def parse_login(text: str, keystone: str, password: str = "", *, user: str = "")
         )
     return KeystoneLogin(
         keystone,
-        user or have.get("username") or "swift",
+        have.get("username") or "swift",
         have.get("project_name") or "service",
         secret,
         have.get("user_domain_name", "Default"),

@@ -139,7 +139,7 @@ def rsync_modules(addresses: Sequence[str]) -> str:
 
 def _set_hash_values(node: Node) -> None:
     """Set Swift's two secret hash values, if they are not set. With other values Swift would not find existing objects."""
-    topology = get_topology(node.task.nornir.inventory)
+    topology = get_topology(node.inventory)
     have = proxy_config.get_section(read_text(node, HASHES), "swift-hash")
     words = {
         key: topology.lasting_password(f"swift {key}")
@@ -151,7 +151,7 @@ def _set_hash_values(node: Node) -> None:
 
 
 def _configure_proxy(node: Node) -> list[str]:
-    topology = get_topology(node.task.nornir.inventory)
+    topology = get_topology(node.inventory)
     text = find_text(node, PROXY_CONF)
     if text is None:
         raise RefusedError(f"{node.name}: {PROXY_CONF} does not exist. Install Swift's proxy first.")

@@ -160,12 +160,11 @@ def _set_power(node: Node, instance: NodeInstance, *, running: bool) -> None:
 
 def _wait_until_settled(node: Node, ids: Collection[str]) -> list[NodeInstance]:
     """Wait until Nova does nothing with these instances, and return them."""
-    inventory = node.task.nornir.inventory
     return node.wait_until(
         "Nova has finished with the instances",
         lambda: _select(list_compute_nodes(node.task).value, ids),
         lambda instances: not any(instance.task_state for instance in instances),
-        timeout=shutdown_seconds(inventory, inventory.hosts, _SETTLE_SECONDS),
+        timeout=shutdown_seconds(node.inventory, node.inventory.hosts, _SETTLE_SECONDS),
         pause=3.0,
         check=False,
     )

@@ -90,10 +90,9 @@ def migration_id(manifest: Manifest) -> str:
 
 def finish_import(node: Node, virt: LibvirtClient, vm: str, host_key: str) -> None:
     """Set whether a migrated VM starts with libvirt, and add its SSH host key to known_hosts."""
-    inventory = node.task.nornir.inventory
-    set_autostart(virt, vm, autostart=vms_of(node.name, inventory)[vm].autostart)
+    set_autostart(virt, vm, autostart=vms_of(node.name, node.inventory)[vm].autostart)
     if host_key:
-        add_known_host(node, inventory.hosts[vm], host_key)
+        add_known_host(node, node.inventory.hosts[vm], host_key)
 
 
 def start_on_target(task: Task, *, vm: str, source: str) -> None:

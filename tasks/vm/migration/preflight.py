@@ -122,7 +122,7 @@ def preflight_target(task: Task, *, vm: str, files: VmFiles) -> None:
     domains = virt.read("the VMs", read_domains)
     check_resources(node, virt, vm, files.config)
     settings = settings_of(node.host, HypervisorSettings)
-    declared = vms_of(node.name, node.task.nornir.inventory)[vm]
+    declared = vms_of(node.name, node.inventory)[vm]
     pools = {target_pool(settings, declared, vm, path) for path in files.disks} | {settings.image_pool for _ in files.shared}
     problems = virt.read("what the VM needs", lambda link: _libvirt_problems(link, files.config, pools))
     problems += identity_problems(vm, files.config, domains)
@@ -261,7 +261,7 @@ def platform_problems(config: str, capabilities: str) -> list[str]:
 
 def check_resources(node: Node, virt: LibvirtClient, vm: str, config: str) -> None:
     """Raise RefusedError if a hypervisor does not have the networks or the capacity for another VM."""
-    inventory, settings = node.task.nornir.inventory, settings_of(node.host, HypervisorSettings)
+    inventory, settings = node.inventory, settings_of(node.host, HypervisorSettings)
     for network in set(macs_of(config).values()) - set(settings.networks):
         hint = did_you_mean(network, settings.networks)
         raise RefusedError(f"{vm} has a NIC on {network}, and the inventory declares no such network for {node.name}{hint}")

@@ -4,8 +4,7 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from nornir_stack import RefusedError
-from nornir_stack.settings import Address
+from nornir_stack import Address, RefusedError
 from nornir_stack.tasks.openstack.api.lookups import find_image, find_provider_network, list_servers, only_one, project_id
 from nornir_stack.tasks.openstack.declared.nova_settings import BOOT_VOLUME, Instance
 from nornir_stack.tasks.openstack.neutron.projects_and_quotas import MEMBER_ROLES

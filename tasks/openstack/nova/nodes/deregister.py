@@ -5,7 +5,7 @@ from typing import Any
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, OpenStackClient, RefusedError, Result, refuse
+from nornir_stack import Node, OpenStackClient, RefusedError, refuse
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.nova.nodes.node_rules import orphan_allocations_blocker, removal_blockers
 from nornir_stack.tasks.openstack.nova.nodes.node_status import get_json, raise_for_status, read_compute_nodes
@@ -24,7 +24,7 @@ def stop_compute_services(task: Task) -> None:
         system.service(task, unit=unit, state="stopped", enabled=False)
 
 
-def deregister_node(task: Task, *, node: str) -> Result[None]:
+def deregister_node(task: Task, *, node: str) -> None:
     """Delete the records of a compute node: its service in Nova, its provider in Placement, its agents in Neutron.
 
     Agents of hosts that also route stay.
@@ -59,7 +59,6 @@ def deregister_node(task: Task, *, node: str) -> Result[None]:
     for provider in cloud.read(f"resource providers of {node}", find_providers):
         delete = partial(_delete_provider, provider=provider)
         cloud.change(f"delete the resource provider of {node} in Placement", delete, idempotent=True)
-    return cloud_host.result()
 
 
 def _delete_allocations(cloud: OpenStackClient, node: str, provider: str) -> None:

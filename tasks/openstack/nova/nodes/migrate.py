@@ -87,7 +87,7 @@ def enable_node(task: Task, *, node: str) -> Result[None]:
     return cloud_host.result()
 
 
-def undo_disable(task: Task, *, before: ComputeNode) -> Result[None]:
+def undo_disable(task: Task, *, before: ComputeNode) -> None:
     """Enable a compute node again if a drain has moved none of its instances.
 
     Args:
@@ -95,13 +95,12 @@ def undo_disable(task: Task, *, before: ComputeNode) -> Result[None]:
     """
     cloud_host = Node(task)
     if cloud_host.dry_run:
-        return cloud_host.result()
+        return
     now = _require_node(read_compute_nodes(cloud_host), before.host)
     stayed = {instance.id for instance in now.instances if instance.task_state != MIGRATING}
     if not now.enabled and not enable_blockers(now) and all(instance.id in stayed for instance in before.instances):
         description = f"enable {now.host} again, because no instance has left"
         _update_service(OpenStackClient(cloud_host), description, now, {"status": "enabled"})
-    return cloud_host.result()
 
 
 def migrate_instances(task: Task, *, node: str) -> Result[tuple[str, ...]]:
@@ -163,7 +162,7 @@ def evacuate_instances(task: Task, *, approval: EvacuationApproval) -> Result[tu
     return cloud_host.result(tuple(instance.name for instance in instances))
 
 
-def clear_forced_down(task: Task, *, node: str) -> Result[None]:
+def clear_forced_down(task: Task, *, node: str) -> None:
     """Let Nova accept the reports of an evacuated compute node again.
 
     Restart its nova-compute first: it then deletes its copies of the evacuated instances. The task waits for this, because Nova
@@ -180,7 +179,6 @@ def clear_forced_down(task: Task, *, node: str) -> Result[None]:
         if not cloud_host.dry_run:
             _wait_until(cloud_host, f"nova-compute on {node}", is_clean, _CLEANUP_SECONDS)
         _update_service(cloud, f"accept reports of {node} again", found, {"forced_down": False})
-    return cloud_host.result()
 
 
 def probe_ssh(task: Task, *, node: str) -> Result[str]:

@@ -129,7 +129,7 @@ def describe_node(node: ComputeNode) -> str:
 
 def read_compute_nodes(node: Node) -> ComputeNodes:
     """Read all compute nodes from Nova, Placement and Neutron."""
-    return OpenStackClient(node).read("compute nodes", partial(_read_compute_nodes, inventory=node.task.nornir.inventory))
+    return OpenStackClient(node).read("compute nodes", partial(_read_compute_nodes, inventory=node.inventory))
 
 
 def _read_compute_nodes(cloud: Any, inventory: Inventory) -> ComputeNodes:

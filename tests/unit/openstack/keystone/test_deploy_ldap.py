@@ -12,7 +12,8 @@ import pytest
 from nornir_stack import Secret, UsageError, bind, hosts
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.keystone import ldap
-from nornir_stack.tasks.openstack.keystone.ldap import DOMAIN_FOLDER, KEYSTONE_CONF, create_domain, deploy_ldap, ldap_domain
+from nornir_stack.tasks.openstack.keystone.ldap import DOMAIN_FOLDER, create_domain, deploy_ldap, ldap_domain
+from nornir_stack.tasks.openstack.services.keystone import KEYSTONE_CONF
 from tests.unit.maintenance.models import Systemd, plain_changes
 from tests.unit.openstack.scripted_cloud import Cloud
 from tests.unit.scripted import Reply, reasons
