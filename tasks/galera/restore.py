@@ -5,9 +5,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from nornir_stack import Chain, Run, Survey, bind, chain, hosts, parses_arguments, role
+from nornir_stack import Chain, Run, Survey, bind, chain, hosts, parses_arguments
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.backup import backup_after_change, backup_before_change
+from nornir_stack.tasks.galera.backups.cloud_secret import CONTROLLER, check_age_of_secret
 from nornir_stack.tasks.galera.backups.fetch import fetch_stages
 from nornir_stack.tasks.galera.backups.markers import RestoreMarker
 from nornir_stack.tasks.galera.backups.observe import backup_hosts, choose_place
@@ -30,6 +31,7 @@ from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
+from nornir_stack.tasks.galera.setup.accounts import reset_passwords
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.install import (
     check_secrets,
@@ -41,8 +43,6 @@ from nornir_stack.tasks.galera.setup.install import (
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
 from nornir_stack.tasks.galera.steps.checks import check_replication, describe_cluster, members_except
 from nornir_stack.tasks.galera.steps.stages import PlanContext, build_stages, start_members
-
-_CLOUD_ADVICE = "The backup has the passwords of its time. Run site.deploy_cloud if the secret of the cloud has changed since."
 
 
 @parses_arguments
@@ -61,7 +61,8 @@ def restore(
 
     The data is verified and prepared next to the data directory while the cluster still serves clients. If a file is missing or damaged,
     the run stops there, and names the latest point that it can reach. Then all members stop. One gets the restored data and is
-    bootstrapped with a new cluster UUID, and the others join by SST. The old data stays on the disk. At the end a new backup protects the
+    bootstrapped with a new cluster UUID, and the others join by SST. Declared users get the passwords of the inventory.
+    The old data stays on the disk. At the end a new backup protects the
     restored cluster, and a client commits through the virtual IP. An interrupted run can simply be started again. After a completed
     restore, the same command restores again if the data has changed since.
 
@@ -87,14 +88,12 @@ def restore(
         backup_first=backup_first,
     )
 
-    @chain("galera.restore", hosts=backup_hosts(storage_host))
+    @chain("galera.restore", hosts=backup_hosts(storage_host) | CONTROLLER)
     def steps(run: Run) -> None:
         run.refuse(future_problems(request.until, now=int(time.time())))
         chosen_folder, chosen_host = choose_place(run.inventory, folder, storage_host)
         marker = restore_cluster(run, replace(request, storage_host=chosen_host), folder=chosen_folder, serves_clients=True)
         if marker:
-            if role("controller").resolve(run.inventory):
-                run.warn([_CLOUD_ADVICE])
             members = run.read(last_member_status, members_except(request.lost), name="result", allow_missing=True)
             run.conclude(" ".join([describe_cluster(members, request.lost), *_describe_end(marker)]))
 
@@ -125,6 +124,7 @@ def restore_cluster(
         return None
 
     members = member_survey(survey)
+    _check_passwords(run, plan, request, serves_clients=serves_clients)
     for stage in lost_member_stages(lost):
         run.include(stage)
     if plan.backup_first:
@@ -154,6 +154,13 @@ def restore_cluster(
     return marker
 
 
+def _check_passwords(run: Run, plan: RestorePlan, request: RestoreRequest, *, serves_clients: bool) -> None:
+    """Refuse while the members still run, if the restored passwords could not be replaced."""
+    run.read(check_secrets, hosts(plan.member), name="secrets").require_all()
+    if serves_clients and not plan.phase:
+        check_age_of_secret(run, plan.backup, request.until)
+
+
 def _read_result(run: Run, plan: RestorePlan) -> RestoreMarker:
     """Report what the restored data has. A dry run does not know that."""
     if run.dry_run:
@@ -177,11 +184,13 @@ def _prepare_stopped_members(run: Run, members: Survey[Member], lost: Sequence[s
 
 def _start_cluster(run: Run, plan: RestorePlan, members: Survey[Member], lost: tuple[str, ...]) -> None:
     """Bootstrap the restored member, and let the others join by SST."""
-    if plan.phase != "placed" or members[plan.member].position.is_undefined:
+    is_continued = plan.phase == "placed" and not members[plan.member].position.is_undefined
+    if not is_continued:
         leftovers = tuple(host for host, member in members.items() if member.bootstrap_leftovers)
         start = StartPlan(target=BootstrapTarget(plan.member), clear_leftovers=leftovers)
         for stage in build_stages(start, members, lost):
             run.include(stage)
+        _reset_passwords(run, plan)  # clients can log in while the others join, which may take hours
 
     context = PlanContext(
         partial(plan_recovery, lost=lost, keep=plan.member),
@@ -191,7 +200,14 @@ def _start_cluster(run: Run, plan: RestorePlan, members: Survey[Member], lost: t
         has_changed=True,
     )
     start_members(run, "join", context)
+    if is_continued:
+        _reset_passwords(run, plan)
     run.stage("in service", [enable_service], members_except(lost))
+
+
+def _reset_passwords(run: Run, plan: RestorePlan) -> None:
+    if not run.dry_run:  # it has no restored data to look at
+        run.stage("passwords", [reset_passwords], hosts(plan.member))
 
 
 def _protect_cluster(run: Run, plan: RestorePlan, *, folder: str, storage_host: str) -> None:

@@ -150,6 +150,9 @@ def test_damage_and_the_loss_of_all_members(cluster: Served) -> None:
     cluster.wait_for_streams()
     cluster.sql("db2", "SET sql_log_bin = 0; INSERT INTO notes (id) SELECT seq FROM seq_21_to_35")
     cluster.add_notes(36, 40)
+    page_login = "SELECT authentication_string FROM mysql.user WHERE User = 'page'"
+    declared_hash = cluster.sql("db1", page_login)
+    cluster.sql("db1", "ALTER USER page IDENTIFIED BY 'a leaked password'")
     cluster.wait_for_streams()
     listing, drill = galera.list_backups(storage_host=STORE, max_age="1h"), galera.test_restore(storage_host=STORE)
     restore = galera.restore(until="latest", storage_host=STORE)
@@ -169,6 +172,7 @@ def test_damage_and_the_loss_of_all_members(cluster: Served) -> None:
         assert re.search(r"The latest point that can be restored is until=[-0-9a-f]+:\d+", reasons(cluster.run(restore)))
     well(cluster.run(restore))
     assert cluster.count() == 40
+    assert {cluster.sql(name, page_login) for name in MEMBERS} == {declared_hash}
     with cluster.writing() as bank:
         wait_for(lambda: len(bank.acked) > 5, 30, "transfers through the virtual IP")
     assert_one_member_runs_the_events(cluster)

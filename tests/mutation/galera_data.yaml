@@ -39,6 +39,9 @@ dangerous:
     survivors:
       "_prepare_stopped_members: never: not stopped":
         The two stages have no hosts then. The mutant only adds the chain that renews the certificates of the members.
+  tasks/galera/backups/cloud_secret.py:
+    danger: Decides whether a restore may give a cloud the passwords of an earlier secret.
+    tests: [tests/unit/galera/test_restore_guards.py]
   tasks/galera/backups/restore_observe.py:
     danger: Holds the preflight of a restore.
     tests:
@@ -93,7 +96,7 @@ dangerous:
       - tests/unit/galera/test_percona.py
   tasks/galera/setup/accounts.py:
     danger: Overwrites passwords and rules for TLS, also the password of root.
-    tests: [tests/unit/galera/test_account_guards.py]
+    tests: [tests/unit/galera/test_account_guards.py, tests/unit/galera/test_restore_guards.py, tests/unit/galera/test_restored_passwords.py]
   tasks/galera/setup/grants.py:
     danger: Revokes grants that have a wildcard.
     tests: [tests/unit/galera/test_account_guards.py]

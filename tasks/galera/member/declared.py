@@ -41,3 +41,8 @@ def member_addresses(inventory: Inventory, cluster_name: str) -> dict[str, str]:
 def has_one_vote(inventory: Inventory) -> bool:
     """Return whether the inventory has one member and no arbitrator. No other part of the cluster can then be alive."""
     return len((DB | role("arbitrator")).resolve(inventory)) == 1
+
+
+def serves_cloud(inventory: Inventory) -> bool:
+    """Tell whether the cluster has the databases of a cloud. One that runs in instances of the cloud does not."""
+    return bool(role("controller").resolve(inventory) and (DB - role("instance")).resolve(inventory))

@@ -68,6 +68,31 @@ def sync_accounts(task: Task, *, has_parsec: bool = True) -> Result[tuple[str, .
     return node.result(tuple(f"{user.name}@{user.host}" for user in galera.users))
 
 
+def reset_passwords(task: Task) -> None:
+    """Give root and the declared users that exist only the passwords of the inventory. Their plugins and grants stay.
+
+    Restored data has the passwords of its time, which may have leaked since.
+    """
+    node = Node(task)
+    galera, _ = get_member_settings(node)
+    accounts = galera.vendor.accounts
+    sql = MySqlClient(node)
+    if galera.root_password is not None:
+        _sync_root(sql, accounts, galera.root_password)
+    for user in galera.users:
+        login = _read_login(sql, user)
+        plugin = login.get("plugin", "")
+        if plugin not in {accounts.password_plugin, *_LIBRARIES}:
+            continue
+        wanted = password_hash(plugin, user.password.reveal(), login["way"])
+        states = read_rows(sql, accounts.state_query, user.name, user.host)
+        if wanted != login["way"] or any(state["has_two_passwords"] for state in states):
+            require_hashes_accepted(sql, accounts)
+            statement = f"ALTER USER %s@%s {accounts.identified.format(plugin=plugin)}"
+            description = f"replace the restored password of {user.name}@{user.host}"
+            sql.change(statement, user.name, user.host, wanted, description=description, idempotent=True)
+
+
 def account_differences(task: Task) -> Result[tuple[str, ...]]:
     """List what `sync_accounts` leaves to the operator: what is not in the inventory, and passwords of other plugins."""
     node = Node(task)

@@ -5,9 +5,9 @@ from pathlib import PurePosixPath
 
 from nornir.core.task import Task
 
-from nornir_stack import MySqlClient, Node, RefusedError, Result, observe, read_rows, refuse, role, settings_of, sh
+from nornir_stack import MySqlClient, Node, RefusedError, Result, observe, read_rows, refuse, settings_of, sh
 from nornir_stack.tasks import system
-from nornir_stack.tasks.galera.member.declared import has_one_vote, member_addresses
+from nornir_stack.tasks.galera.member.declared import has_one_vote, member_addresses, serves_cloud
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
 from nornir_stack.tasks.galera.member.probe import parse_options
 from nornir_stack.tasks.galera.settings import Galera
@@ -80,7 +80,6 @@ def declared_config(task: Task) -> str:
     node = Node(task)
     galera, product = get_member_settings(node)
     known = system.facts(task).value
-    has_cloud = bool(role("controller").resolve(task.nornir.inventory))
     return my_cnf.render_config(
         with_library_tls(node, galera),
         product,
@@ -90,7 +89,7 @@ def declared_config(task: Task) -> str:
         cpus=known.cpus,
         donors=sst_donors(task.nornir.inventory, node.name),
         accepts_plain=has_file(node, ACCEPT_PLAIN),
-        serves_openstack=has_cloud and not task.host.has_parent_group("instance"),
+        serves_openstack=serves_cloud(task.nornir.inventory),
     )
 
 

@@ -7,9 +7,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from nornir.core.inventory import Group
 
-from nornir_stack import Node, Secret, bind, hosts, print_report
+from nornir_stack import Node, Secret, bind, hosts
 from nornir_stack.tasks.galera.backups import return_to_service
 from nornir_stack.tasks.galera.backups.encryption import password_id
 from nornir_stack.tasks.galera.backups.markers import UNFINISHED_RESTORE, RestoreMarker
@@ -21,6 +20,7 @@ from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.restore import restore
 from nornir_stack.tasks.galera.restore_database import restore_database
 from nornir_stack.tasks.galera.restore_drill import test_restore as drill
+from nornir_stack.text import format_utc
 from tests.unit.galera.backed_up_cluster import (
     BOOTSTRAP,
     BUCKET,
@@ -80,12 +80,66 @@ def assert_untouched(cluster: Cluster) -> None:
     assert cluster.data == PRESENT
 
 
-@pytest.mark.parametrize("role", ["web", "controller"])
-def test_a_cloud_is_told_that_its_passwords_are_old(cluster: Cluster, role: str, capsys: pytest.CaptureFixture[str]) -> None:
-    inventory = cluster.site.nr.inventory
-    inventory.hosts["db1"].groups.append(inventory.groups.setdefault(role, Group(role)))
-    print_report(cluster.site.run(confirmed()))
-    assert ("site.deploy_cloud" in capsys.readouterr().out) == (role == "controller")
+def cloud(scripted: Script, *times: int) -> Cluster:
+    """Return the cluster of a cloud whose controllers got their secret at these times."""
+    names = [f"ctl{number}" for number in range(len(times))]
+    cluster = Cluster(scripted, {"controller": names})
+    cluster["db3"].add(RECENT)
+    for name, time in zip(names, times, strict=True):
+        cluster.site[name].answer("the cloud's secret", str(time))
+    return cluster
+
+
+@pytest.mark.parametrize("until", ["", format_utc(NOW - 31)])
+def test_a_cloud_does_not_go_back_to_its_earlier_secret(scripted: Script, until: str) -> None:
+    """That secret may have leaked, and Keystone's tables have its passwords."""
+    cluster = cloud(scripted, NOW - 30, 0)
+    serve_logs(cluster)
+    assert "would bring back the old passwords" in cluster.site.refusal(confirmed(until=until))
+
+
+@pytest.mark.parametrize(
+    ("times", "until", "warns"),
+    [
+        ((RECENT.started, NOW), "", False),
+        ((NOW - 30,), format_utc(NOW - 30), False),
+        ((NOW - 30,), "latest", True),
+        ((0,), "", True),
+    ],
+    ids=["later backup", "later time", "unknown end", "installed by others"],
+)
+def test_a_cloud_is_restored_with_its_present_secret(scripted: Script, times: tuple[int, ...], until: str, warns: bool) -> None:
+    cluster = cloud(scripted, *times)
+    serve_logs(cluster, f"commits 1 3 10 {STAMP}")
+    report = cluster.site.run(confirmed(until=until))
+    assert "prepare data" in steps(report)
+    assert any("site.deploy_cloud" in warning for stage in report.stages for warning in stage.warnings) == warns
+
+
+def test_a_controller_that_is_down_does_not_stop_a_restore(scripted: Script) -> None:
+    cluster = cloud(scripted, RECENT.started, RECENT.started)
+    cluster.site["ctl0"].reachable = False
+    assert cluster.site.run(confirmed()).ok
+    assert cluster.data == RESTORED
+
+
+@pytest.mark.parametrize("plugin", ["mysql_native_password", "ed25519"])
+def test_restored_passwords_are_replaced_before_the_others_join(scripted: Script, plugin: str) -> None:
+    cluster = Cluster(scripted, users=[{"name": "app", "password": PASSWORD}])
+    cluster["db3"].add(RECENT)
+    cluster.site["db3"].answer_sql("AS way", [{"plugin": plugin, "way": "*LEAKED"}])
+    for query in ("AS locked", "PASSWORD VALIDATION"):
+        cluster.site["db3"].answer_sql(query, [])
+    assert cluster.site.run(confirmed()).exit_code == 0
+    changes = cluster.site.changes
+    first_join = next(number for number, change in enumerate(changes) if "systemctl start mariadb" in change)
+    assert changes.index("db3: galera_new_cluster") < changes.index("db3: replace the restored password of app@%") < first_join
+
+
+def test_a_missing_password_stops_no_member(scripted: Script) -> None:
+    cluster = Cluster(scripted, users=[{"name": "app", "password": Secret("file:/no/such/password")}])
+    cluster["db3"].add(RECENT)
+    assert "/no/such/password" in cluster.site.refusal(confirmed())
 
 
 def test_a_restore_of_a_running_cluster(cluster: Cluster) -> None:
@@ -339,8 +393,9 @@ def test_an_interrupted_restore_continues(cluster: Cluster, name: str, step: str
     assert steps(report) == [
         "certificates",
         "preflight",
+        "secrets",
         *remaining,
-        "join",
+        *(["passwords", "join"] if remaining else ["join", "passwords"]),
         "in service",
         "restored data",
         "open to clients",
@@ -381,6 +436,7 @@ def test_a_restore_to_empty_members(cluster: Cluster) -> None:
     assert steps(report) == [
         "certificates",
         "preflight",
+        "secrets",
         "prepare members",
         "tls",
         "configure members",
@@ -392,6 +448,7 @@ def test_a_restore_to_empty_members(cluster: Cluster) -> None:
         "prepare data",
         "replace",
         "bootstrap db3",
+        "passwords",
         "join",
         "in service",
         "restored data",
