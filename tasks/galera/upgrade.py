@@ -13,10 +13,11 @@ from nornir_stack.tasks.galera.backups.observe import choose_place
 from nornir_stack.tasks.galera.backups.releases import release_of
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.list_backups import read_stores
-from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
+from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers, serves_cloud
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.time_limits import RETURN_SECONDS
 from nornir_stack.tasks.galera.planning.compatibility import (
+    SNAPSHOT_ISOLATION,
     UpgradePreflight,
     downgrade_problems,
     format_release,
@@ -37,7 +38,9 @@ from nornir_stack.tasks.galera.planning.upgrade_order import (
     plan_upgrade_order,
 )
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
+from nornir_stack.tasks.galera.setup.my_cnf import quote_value
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade, replace_server
+from nornir_stack.tasks.galera.setup.refused_options import normalize_name
 from nornir_stack.tasks.galera.setup.repository import configure_repository
 from nornir_stack.tasks.galera.steps.checks import check_replication
 from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
@@ -131,7 +134,28 @@ def observe_upgrade(task: Task) -> Result[UpgradeState]:
 
 
 def _read_preflight(node: Node) -> UpgradePreflight:
-    return without_client_tls(observe_preflight(node.task).value, get_member_settings(node)[0].server_options)
+    preflight = without_client_tls(observe_preflight(node.task).value, get_member_settings(node)[0].server_options)
+    if isolation := _missing_isolation(node, preflight.options):
+        return replace(preflight, options={**preflight.options, SNAPSHOT_ISOLATION: isolation})
+    return preflight
+
+
+def _missing_isolation(node: Node, options: Collection[str]) -> str:
+    """Return the inventory's value of innodb_snapshot_isolation, if the server's `options` lack it and our file can take it."""
+    galera, product = get_member_settings(node)
+    declared = {normalize_name(name): str(value) for name, value in galera.server_options.items()}
+    value = declared.get(SNAPSHOT_ISOLATION, "OFF" if serves_cloud(node.task.nornir.inventory) else "")
+    if SNAPSHOT_ISOLATION in options or not value or node.file_state(product.config) is None:
+        return ""
+    return value
+
+
+def _write_isolation(node: Node, member: Member) -> None:
+    """Add only this option. Other edits of the inventory need the checks of `galera.deploy`."""
+    _, product = get_member_settings(node)
+    if isolation := _missing_isolation(node, member.options):
+        lines = f"\n[mysqld]\nloose_{SNAPSHOT_ISOLATION} = {quote_value(isolation)}\n"
+        node.write_file(product.config, f"{node.read_file(product.config)}{lines}")
 
 
 def without_client_tls(preflight: UpgradePreflight, declared: Collection[str]) -> UpgradePreflight:
@@ -179,6 +203,7 @@ def upgrade_release(task: Task) -> Result[Member]:
     if on_disk and running and on_disk.release == running.release == release:
         return node.result(now)
     packages = read_upgrade(node)
+    _write_isolation(node, now)
     if now.running:
         mode = _WRITE_PAGES if preflight.change_buffering == "none" else _MERGE_ALL
         description = f"innodb_fast_shutdown = {mode}"

@@ -38,7 +38,7 @@ class Repository:
         key = "".join(f"            {line}\n" for line in self.key.splitlines())
         return (
             f"      release:\n        version: '{version}'\n        repository:\n          uri: {self.uri}\n"
-            f"          suite: ./\n          key: |\n{key}"
+            f"          suite: ./\n          key: |\n{key}      server_options: {{innodb_snapshot_isolation: 'OFF'}}\n"
         )
 
 

@@ -81,7 +81,6 @@ def test_to_the_next_release(life: Served, newer: Repository) -> None:
     inside(life.lab, "db3", f"rm {BAD}")
     ran = life.cli("check", "galera.upgrade")
     assert ran.code == 3, ran.said
-    assert "the default of innodb_snapshot_isolation changes from OFF to ON" in ran.said
     assert life.started() == started
     assert changed_between(before, life.tree("/etc")) == {}
 
@@ -99,6 +98,7 @@ def test_to_the_next_release(life: Served, newer: Repository) -> None:
 
     report = under_load(life, lambda: life.run(upgrade(storage_host=STORE)), "release upgrade", members=DB)
     assert releases(life) == ["11.8"] * 3
+    assert set(life.rows("SELECT @@innodb_snapshot_isolation").values()) == {"0"}
     assert [
         reason.partition(" ")[0] for reason in report.stage("members").decided if "upgrade from" in reason or "still" in reason
     ]

@@ -56,14 +56,9 @@ IGNORED_OPTIONS: Mapping[str, str] = {
         for rest in ("", "_fill_factor", "_fill_factor_n_recs", "_frequency", "_n_pages", "_stats_accuracy")
     },
 }
+SNAPSHOT_ISOLATION = "innodb_snapshot_isolation"  # ON by default since 11.6.2
 # Defaults that changed in a way that applications notice: name, old value, new value, effect.
 CHANGED_DEFAULTS: Sequence[tuple[str, str, str, str]] = (
-    (
-        "innodb_snapshot_isolation",
-        "OFF",
-        "ON",
-        "A transaction that writes a row which changed since its snapshot fails with error 1020 instead of overwriting it",
-    ),
     (
         "character_set_server",
         "latin1",
@@ -204,6 +199,12 @@ def _option_blockers(member: UpgradePreflight, release: tuple[int, int]) -> list
             )
         elif value.rstrip("/").startswith(_OLD_SHARE) and name in {"lc_messages_dir", "character_sets_dir"}:
             problems.append(f"the option {name} is {value}, which {format_release(release)} does not have. Remove the option.")
+    if SNAPSHOT_ISOLATION not in member.options and member.on_disk and member.on_disk.release != release:
+        problems.append(
+            f"in MariaDB {format_release(release)}, a write to a row that changed since the transaction's snapshot fails with error 1020."
+            f" Add {SNAPSHOT_ISOLATION} to galera.server_options: 'OFF' keeps the old behaviour, and 'ON' needs applications that retry."
+            " If galera.deploy has never configured this member, set the option in its own files."
+        )
     if member.release_options and member.on_disk and member.on_disk.release != release:
         group = f"[mariadb-{format_release(member.on_disk.release)}]"
         problems.append(

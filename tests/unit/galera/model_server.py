@@ -48,7 +48,7 @@ def _rows(pairs: Mapping[str, object]) -> Rows:
 def _options(text: str) -> dict[str, str]:
     """Read a configuration file, as my_print_defaults does."""
     pairs = re.findall(r"^(\w+) *= *(.*)$", text.partition("[sst]")[0], re.MULTILINE)
-    return {name: value.strip('"') for name, value in pairs}
+    return {name.removeprefix("loose_"): value.strip('"') for name, value in pairs}
 
 
 def _print_options(options: Mapping[str, str], prefix: str = "") -> str:

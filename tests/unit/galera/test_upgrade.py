@@ -41,8 +41,15 @@ if TYPE_CHECKING:
 
 OLD, NEW = Version(10, 11, 19), Version(11, 8, 9)
 TO = (11, 8)
+ISOLATION = {"innodb_snapshot_isolation": "OFF"}
 BEHIND = UpgradePreflight(
-    running=OLD, on_disk=OLD, candidate=NEW, galera_version="4.23(rXXXX)", free_bytes=10**12, need_bytes=10**8
+    options=ISOLATION,
+    running=OLD,
+    on_disk=OLD,
+    candidate=NEW,
+    galera_version="4.23(rXXXX)",
+    free_bytes=10**12,
+    need_bytes=10**8,
 )
 DONE = replace(BEHIND, running=NEW, on_disk=NEW)
 WELL = {"db1": "synced A 9", "db2": "synced A 9", "db3": "synced A 9"}
@@ -199,7 +206,7 @@ def test_the_certificate_for_clients_of_10_11() -> None:
 def test_accepted_configurations() -> None:
     """The options of the notebook's my.cnf are accepted, and so is the version of the upstream Galera library."""
     notebook = ("innodb_log_files_in_group", "innodb_locks_unsafe_for_binlog", "innodb_file_per_table", "innodb_flush_method")
-    options = dict.fromkeys(notebook, "1")
+    options = dict.fromkeys(notebook, "1") | ISOLATION
     fit = replace(BEHIND, options=options, galera_version="26.4.16(r7dce5149)")
     assert upgrade_blockers({"db1": fit, "db2": replace(DONE, prepared_xa=3)}, TO) == []
 
@@ -223,12 +230,12 @@ def test_warnings() -> None:
     text = " ".join(found)
     for part in (
         "wsrep_causal_reads has no effect",
-        "innodb_snapshot_isolation changes from OFF to ON",
+        "character_set_server changes from latin1 to utf8mb4",
         "shop.log has no primary key",
         "10.0.0.9",
     ):
         assert part in text
-    kept = replace(BEHIND, options={"innodb_snapshot_isolation": "OFF", "character_set_server": "latin1"})
+    kept = replace(BEHIND, options={"character_set_server": "latin1"})
     assert upgrade_warnings({"db1": kept}, TO) == []
 
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import sys
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from nornir.core.inventory import Group
 
 from nornir_stack import Stage, Survey, hosts
 from nornir_stack.tasks.galera.upgrade import upgrade, upgrade_release
@@ -20,6 +22,11 @@ if TYPE_CHECKING:
 RELEASE = {"version": "11.8"}
 REPOSITORY = {"uri": "https://mirror.example.org/11.8", "key": "/etc/mariadb.gpg", "suite": "trixie"}
 TWO = ("synced A 9", "synced A 9")
+
+
+@pytest.fixture
+def galera(galera: NewCluster) -> NewCluster:
+    return partial(galera, server_options={"innodb_snapshot_isolation": "OFF"})
 
 
 def offer(cluster: Cluster) -> Cluster:
@@ -155,3 +162,22 @@ def test_the_new_release_gets_a_backup(
     monkeypatch.setattr(module, "backup_after_change", lambda **_: Stage("protect", [], hosts("lb1")))
     for _ in range(2):
         assert (steps(cluster.succeed(upgrade(backup_first=False)))[-1] == "protect") == takes_backup
+
+
+def test_applications_do_not_get_error_1020_unasked(galera: NewCluster) -> None:
+    assert "fails with error 1020" in offer(galera(*TWO, release=RELEASE, server_options={})).refuse(upgrade())
+
+
+@pytest.mark.parametrize(
+    ("declared", "started"), [({"innodb-snapshot-isolation": "ON"}, "ON"), ({}, "OFF")], ids=["own", "cloud"]
+)
+def test_the_new_release_starts_with_the_declared_isolation(galera: NewCluster, declared: dict[str, str], started: str) -> None:
+    """The files of the members are older than this value. A cloud needs no declaration."""
+    cluster = offer(galera(*TWO, release=RELEASE, server_options={}))
+    inventory = cluster.site.nr.inventory
+    for name in cluster.servers:
+        inventory.hosts[name].data["galera"]["server_options"] = declared
+    if not declared:
+        inventory.hosts["lb1"].groups.append(inventory.groups.setdefault("controller", Group("controller")))
+    cluster.succeed(upgrade())
+    assert [server.variables["innodb_snapshot_isolation"] for server in cluster.servers.values()] == [started] * 2
