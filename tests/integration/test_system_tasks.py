@@ -87,6 +87,7 @@ deb-systemd-helper unmask stack-sleeper.service >/dev/null
 if deb-systemd-helper --quiet was-enabled stack-sleeper.service; then deb-systemd-helper enable stack-sleeper.service; fi
 systemctl daemon-reload
 deb-systemd-invoke start stack-sleeper.service
+systemctl is-enabled stack-sleeper.service >/root/sleeper.enabled || :
 END
 chmod 755 /tmp/p/DEBIAN/postinst
 mkdir -p /srv/repo
@@ -124,6 +125,7 @@ def sleeper(bare: Nornir) -> Nornir:
         "systemctl unmask stack-sleeper 2>/dev/null; systemctl stop stack-sleeper 2>/dev/null;"
         "dpkg --purge --force-all stack-sleeper;"
         "rm -rf /root/hold-up /root/die /root/sleeper.log /usr/sbin/policy-rc.d /var/lib/nornir-stack/no-start"
+        " /etc/systemd/system-preset/00-nornir-stack-no-start.preset"
         " /etc/systemd/system/*/stack-sleeper* $(find /var/lib/systemd/deb-systemd-helper* -name 'stack-sleeper*');"
         "systemctl daemon-reload",
     )
@@ -263,6 +265,7 @@ def test_installed_without_a_start(sleeper: Nornir) -> None:
     nr = sleeper
     on_node(nr, "printf '#!/bin/sh\\nexit 0\\n' >/usr/sbin/policy-rc.d; chmod 755 /usr/sbin/policy-rc.d")
     converges(nr, packages, present=["stack-sleeper"], no_start=True)
+    assert on_node(nr, "cat /root/sleeper.enabled") == "disabled"  # what a boot after a power cut would have found
     assert on_node(nr, "cat /root/sleeper.log 2>/dev/null; systemctl is-enabled stack-sleeper; :") == "disabled"
     assert (
         on_node(

@@ -42,9 +42,10 @@ finish_interrupted() {
 
 # Before a start of a service, invoke-rc.d and deb-systemd-invoke ask /usr/sbin/policy-rc.d. Its status 101 means no.
 # The host's own policy-rc.d is restored afterwards. If this script was killed, $own still exists, and the next transaction
-# continues without starts. Our policy-rc.d has no effect after a reboot, so it never blocks a host forever.
+# continues without starts. After a reboot our policy-rc.d only stops the new units, and only until they are enabled.
 # It lets the host's sshd restart: if a dependency upgrades that, the old process can no longer serve new logins.
 own=/var/lib/nornir-stack/no-start policy=/usr/sbin/policy-rc.d
+preset=/etc/systemd/system-preset/00-nornir-stack-no-start.preset
 
 list_installed() { dpkg-query -W -f '${db:Status-Abbrev}|${Package}|${source:Package}\n' | grep '^.i ' | cut -d'|' -f2- | sort; }
 
@@ -62,10 +63,39 @@ forbid_starts() {
 # nornir-stack: no service starts while packages are installed
 is_sshd() { printf '%s\\n' "\$@" | grep -qxE 'ssh(\\.service|\\.socket)?' && grep -q '^openssh-server|' $own/before; }
 if [ "\$(cat /proc/sys/kernel/random/boot_id)" = "$(cat /proc/sys/kernel/random/boot_id)" ] && ! is_sshd "\$@"; then exit 101; fi
+for word; do
+    if grep -qsxF -e "disable \$word" -e "disable \$word.service" $preset && ! systemctl -q is-enabled "\$word"; then exit 101; fi
+done
 if [ -x $own/policy-rc.d ]; then exec $own/policy-rc.d "\$@"; fi
 exit 0
 END
     chmod 0755 "$policy"
+    write_hook
+    sync -- "$own"/* "$own" "$policy" "${policy%/*}" 2>/dev/null
+}
+
+# A package enables its units unless a preset disables them (deb-systemd-helper). apt gives this hook the files of the packages before
+# it unpacks them. So the units are never enabled, and do not start at the boot after a power cut.
+write_hook() {
+    {
+        echo "own=$own preset=$preset"
+        cat <<'END'
+while read -r file; do
+    echo "$(dpkg-deb -W --showformat='${Package}|${source:Package}' "$file")|$file"
+done >"$own/files"
+sources=$(while IFS='|' read -r name source file; do
+    if grep -qxF "$name" "$own/named"; then echo "$source"; fi
+done <"$own/files")
+mkdir -p "${preset%/*}" || exit
+while IFS='|' read -r name source file; do
+    if echo "$sources" | grep -qxF "$source" && ! cut -d'|' -f1 "$own/before" | grep -qxF "$name"; then
+        dpkg-deb --fsys-tarfile "$file" | tar -t
+    fi
+done <"$own/files" | sed -En 's#^\.(/usr)?/lib/systemd/system/([^/@]*\.(service|socket|timer|path))$#disable \2#p' >>"$preset"
+sync -- "$preset" "${preset%/*}" "${preset%/*/*}"
+END
+    } >"$own/hook" || exit 1
+    hook="DPkg::Pre-Install-Pkgs::=/bin/sh $own/hook"
 }
 
 allow_starts() {
@@ -91,7 +121,10 @@ clean_up() {
     allow_starts
     if [ -d "$own" ]; then
         disable_new_units || status=1
-        if [ "$status" = 0 ] || [ -z "$(dpkg --audit)" ]; then rm -rf "$own"; rmdir /var/lib/nornir-stack 2>/dev/null; fi
+        if [ "$status" = 0 ] || [ -z "$(dpkg --audit)" ]; then
+            rm -rf "$preset" "$own"
+            rmdir "${preset%/*}" /var/lib/nornir-stack 2>/dev/null
+        fi
     fi
     exit "$status"
 }
@@ -134,12 +167,12 @@ hold)
     while [ $# -gt 0 ]; do retry apt-mark unhold "$1" || exit; shift; done
     ;;
 install)
-    no_start=$1 option=$2 named=$3; shift 3
+    no_start=$1 option=$2 named=$3 hook=''; shift 3
     trap clean_up EXIT
     trap 'exit 143' TERM INT HUP
     if [ "$no_start" = yes ] || [ -d "$own" ]; then forbid_starts; fi
     finish_interrupted || exit
     if [ $# = 0 ]; then exit 0; fi
-    run_apt --no-install-recommends ${option:+"$option"} install "$@"
+    run_apt ${hook:+-o "$hook"} --no-install-recommends ${option:+"$option"} install "$@"
     ;;
 esac

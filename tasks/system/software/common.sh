@@ -19,13 +19,14 @@ retry() {
     done
 }
 
-# Read paths of files, and disable those that are enabled systemd units.
+# Read paths of files, and disable those that are systemd units. The init script of a disabled unit may still be enabled.
 disable_units() {
     sed -n 's#^\(/usr\)\{0,1\}/lib/systemd/system/\([^/@]*\.\(service\|socket\|timer\|path\)\)$#\2#p' | sort -u | {
         failed=0
         while read -r unit; do
-            [ "$(systemctl is-enabled "$unit" 2>/dev/null)" = enabled ] || continue
-            systemctl disable "$unit" || failed=1
+            case $(systemctl is-enabled "$unit" 2>/dev/null) in
+            enabled | disabled) systemctl disable "$unit" || failed=1 ;;
+            esac
         done
         return "$failed"
     }

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack import sh
 from nornir_stack.tasks.system.software import apt, dnf
 from nornir_stack.tasks.system.software.transaction import PackageTransaction, unknown_packages_error
 from tests.unit.readers import read
@@ -61,6 +62,7 @@ def run(host: Path, command: Command) -> list[str]:
         .replace("/usr/sbin/policy-rc.d", f"{host}/policy-rc.d")
     )
     script = script.replace("/var/lib/dpkg", f"{host}/dpkg").replace("/var/lib/apt", str(host))
+    script = script.replace("/etc/systemd", f"{host}/etc/systemd")
     environment = {"PATH": f"{host}:/usr/bin:/bin"}
     subprocess.run(["sh", "-c", script, *command.argv[3:]], env=environment, check=True, capture_output=True)
     return (host / "log").read_text().splitlines()
@@ -77,12 +79,56 @@ def test_apt_installs_without_starts(host: Path) -> None:
     (host / "policy-rc.d").chmod(0o755)
     transaction = PackageTransaction(install=("server",), no_start=True)
     assert run(host, apt.transaction_command(transaction, 5)) == [
-        f"apt-get {OPTIONS} --no-install-recommends --no-remove install server (policy 101)",
+        (
+            f"apt-get {OPTIONS} -o DPkg::Pre-Install-Pkgs::=/bin/sh {host}/state/no-start/hook"
+            " --no-install-recommends --no-remove install server (policy 101)"
+        ),
         "systemctl disable server-core.service",
         "systemctl disable server.service",
     ]
     assert (host / "policy-rc.d").read_text() == "#!/bin/sh\nexit 7\n"
     assert not (host / "state").exists()
+
+
+def build_package(host: Path, name: str, source: str) -> None:
+    """Build a package with a service. The host has its unit, as if dpkg had unpacked it."""
+    for root in (host / "build" / name, host):
+        (root / "usr/lib/systemd/system").mkdir(parents=True, exist_ok=True)
+        unit = "[Service]\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n"
+        (root / f"usr/lib/systemd/system/{name}.service").write_text(unit)
+    control = host / "build" / name / "DEBIAN/control"
+    control.parent.mkdir(mode=0o755)
+    control.write_text(f"Package: {name}\nSource: {source} (1)\nVersion: 2\nArchitecture: all\nMaintainer: x\nDescription: x\n")
+    read("dpkg-deb", "--build", str(host / "build" / name), f"{host}/{name}.deb")
+
+
+def test_no_new_service_is_enabled_when_the_power_goes_off(host: Path) -> None:
+    """The script dies before it can disable a unit. Real systemctl then does what the packages ask of it.
+
+    A dependency and a package that the host had before are enabled as usual. The next installation cleans up.
+    """
+    sources = {"server": "app", "server-core": "app", "client": "app", "libx": "libx"}
+    for name, source in sources.items():
+        build_package(host, name, source)
+    (host / "installed").write_text("client app\n")
+    working = (host / "apt-get").read_text()
+    hook = 'for word; do case $word in DPkg::Pre-Install-Pkgs::=*) ls "$here"/*.deb | sh -c "${word#*=}" ;; esac; done'
+    (host / "apt-get").write_text(f'#!/bin/sh\nhere={host}\n{hook}\nkill -9 "$(cat "$here/pid")"\n')
+    install = apt.transaction_command(PackageTransaction(install=("server",), no_start=True), 5)
+    with pytest.raises(subprocess.CalledProcessError, match="SIGKILL"):
+        run(host, sh(f"echo $$ >{host}/pid\n{install.argv[2]}", *install.argv[4:]))
+    read("systemctl", f"--root={host}", "--preset-mode=enable-only", "preset", *sources)
+    enabled = sorted(link.name for link in (host / "etc/systemd/system/multi-user.target.wants").iterdir())
+    assert enabled == ["client.service", "libx.service"]
+
+    policy = (host / "policy-rc.d").read_text().replace("$(cat /proc/sys/kernel/random/boot_id)", "the next boot")
+    policy = policy.replace("systemctl", f"systemctl --root={host}")
+    verdicts = [subprocess.run(["sh", "-c", policy, "sh", name, "start"], check=False).returncode for name in sources]
+    assert verdicts == [101, 101, 0, 0]
+
+    (host / "apt-get").write_text(working)
+    run(host, install)
+    assert not (host / "etc/systemd/system-preset").exists()
 
 
 def test_apt_removes(host: Path) -> None:
