@@ -43,6 +43,7 @@ from nornir_stack.tasks.networking.door import (
     read_network,
     static_routes,
 )
+from nornir_stack.tasks.system.door import write_drop_in
 from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT
 from nornir_stack.tasks.vm.libvirt_xml.network import bridge_of, has_own_bridge
 from nornir_stack.tasks.vm.networks import check_management_path, list_bridge_ports
@@ -157,6 +158,7 @@ def load_uplink_rules(task: Task, *, timeout: float = 60) -> Result[PublicRanges
         addresses=[address for network in networks.values() for address in network.translated],
     )
     _apply(node, desired, state, timeout)
+    write_drop_in(node, "docker.service", docker_drop_in(networks.values()))
     return node.result(PublicRanges({name: each.ranges for name, each in networks.items()}, tuple(dict.fromkeys(blocked))))
 
 
@@ -385,6 +387,14 @@ ExecStop=/bin/sh -c '{"; ".join([*stop, ":"])}'
 [Install]
 WantedBy=multi-user.target nftables.service
 """
+
+
+def docker_drop_in(networks: Iterable[PublicNetwork]) -> str:
+    """Write the settings with which Docker adds the exceptions at its start. So it can be installed at any time."""
+    lines = ["[Service]"]
+    for rule in docker_exceptions(networks):
+        lines.append(f"ExecStartPre=-/bin/sh -c 'iptables -w -C {rule} 2>/dev/null || iptables -w -A {rule}'")
+    return "\n".join([*lines, ""])
 
 
 def _apply(node: Node, desired: ForwardingRules, state: NetworkState, timeout: float) -> None:

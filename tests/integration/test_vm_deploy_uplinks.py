@@ -302,11 +302,12 @@ def test_a_dry_run_touches_nothing(lab: Lab) -> None:
 
 
 def test_next_to_docker(lab: Lab) -> None:
-    """Docker cuts the instance off until the next run. Then both the instance and the container answer, also after a boot."""
+    """A Docker that comes later does not cut the instance off. Both the instance and the container answer, also after a boot."""
     settled(lab, "bridged")
     start_docker(lab, "host1")
     enter(lab, "host1", "echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables")
-    assert "1 received" not in inside(lab, "up1", f"ping -c1 -W2 {instance('bridged')}")
+    assert "-P FORWARD DROP" in inside(lab, "host1", "iptables -S FORWARD")
+    reached(lab, instance("bridged"))
     for mode in ("bridged", "routed"):
         bring(lab, mode)
         reached(lab, instance(mode))

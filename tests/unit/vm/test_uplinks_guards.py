@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from dataclasses import dataclass
 from importlib import import_module
@@ -91,7 +92,7 @@ def test_rules_are_loaded_with_a_rollback_of_all_that_changes(site: Site) -> Non
     host.files[UNIT_FILE] = unit_file(["eth1"])
     Kernel(host, proxy_arp=("eth1",))
     assert reasons(site.run(uplink_rules, on=HV1)) == ""
-    assert len(site.changes) == 1
+    assert len([change for change in site.changes if not re.search("docker|daemon-reload$", change)]) == 1
     links = [f"/etc/systemd/system/{target}.wants/{UNIT}" for target in ("multi-user.target", "nftables.service")]
     assert saved_files(host) == [RULES, UNIT_FILE, *links, reload_drop_in(RULES)[0]]
     steps = sent_script(host, "steps.sh")
@@ -157,6 +158,20 @@ def test_only_a_host_with_docker_gets_exceptions(site: Site, docker: str) -> Non
     Kernel(host, docker=docker)
     assert reasons(site.run(uplink_rules, on=HV1)) == ""
     assert ("iptables -A FORWARD -i eth0 -o virbr2" in written_text(host)) == bool(docker)
+
+
+@pytest.mark.heavy
+def test_a_later_docker_adds_the_exceptions_itself(site: Site) -> None:
+    """Real iptables runs the commands of two starts, in a new network namespace."""
+    Kernel(site["hv1"])
+    assert reasons(site.run(uplink_rules, on=HV1)) == ""
+    drop_in = site["hv1"].files["/etc/systemd/system/docker.service.d/nornir-stack.conf"]
+    start = re.findall(r"^ExecStartPre=-(.*)$", drop_in, re.MULTILINE)
+    script = "\n".join([*start, *start, "iptables -S FORWARD"])
+    argv = ["unshare", "--map-root-user", "--net", "sh", "-ec", script]
+    rules = subprocess.run(argv, env={"PATH": "/usr/sbin:/usr/bin"}, capture_output=True, text=True, check=True).stdout
+    paths = re.findall(r"-i (\S+) -o (\S+) .* -j ACCEPT", rules)
+    assert paths == [("eth0", "virbr2"), ("virbr2", "eth0"), ("virbr2", "virbr2")]
 
 
 def test_a_host_that_was_no_router_does_not_become_one(site: Site) -> None:
@@ -294,7 +309,7 @@ def test_deployment_ends_at_the_first_host_that_fails(site: Site, broken: str, c
         Kernel(site[name])
     site[broken].answer("read the network", Reply(exit_code=1, err="broken"))
     assert "broken" in reasons(site.run(deploy_uplinks()))
-    assert [change.partition(":")[0] for change in site.changes] == changed
+    assert list(dict.fromkeys(change.partition(":")[0] for change in site.changes)) == changed
 
 
 def test_a_router_that_fails_keeps_the_next_unchanged(site: Site) -> None:
