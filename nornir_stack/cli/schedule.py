@@ -28,7 +28,7 @@ from nornir_stack.notifications.incident_files import job_lock, open_incidents
 from nornir_stack.notifications.mail_and_chat import ping
 from nornir_stack.notifications.problems import Problems
 from nornir_stack.notifications.when_to_send import add_to_outage, alert, deliver, has_new_problems, only_repeats
-from nornir_stack.scheduler.jobs import Job, Step, fitting_jobs
+from nornir_stack.scheduler.jobs import Job, Step, backup_place_problems, fitting_jobs
 from nornir_stack.scheduler.systemd_and_cron import (
     CRONTABS,
     UNITS,
@@ -50,6 +50,7 @@ _CRON_PATH = "/usr/sbin:/usr/bin:/sbin"
 _WAIT_SECONDS = 1800  # for the lock of another run
 _ABORT_SECONDS = 60
 _KILL_SECONDS = 60
+_BACKUP = "backup"
 _STATUS = "status"  # the job that finds an outage
 
 
@@ -65,6 +66,8 @@ def command(args: Namespace) -> int:
         return _install(schedule, (), dry_run=args.dry_run)
     inventory = load(schedule.inventory).require().inventory
     _refuse_environment_secrets(inventory)
+    if problems := backup_place_problems(inventory, schedule_settings(inventory)):
+        raise UsageError("\n".join([*problems, "No job was installed."]))
     exit_code = _install(schedule, _jobs(inventory), dry_run=args.dry_run)
     _warn_without_cron(schedule)
     _warn_without_recipient(schedule, inventory)
@@ -252,6 +255,8 @@ def _run(schedule: Schedule, args: Namespace) -> int:
         if not errors:
             problems, has_failed = _run_steps(schedule, jobs[args.job], history)
             found |= problems
+        if not errors and args.job == _BACKUP:  # a copied crontab has not passed `install`
+            found["backup_host"] = Problems(tuple(backup_place_problems(loaded.inventory, settings)))
         parts, send = _named(schedule, found), partial(deliver, settings)
         if not errors and args.job != _STATUS and _STATUS in jobs and has_new_problems(history, parts):
             parts = _without_incident(schedule, jobs[_STATUS], jobs[args.job], parts, send)

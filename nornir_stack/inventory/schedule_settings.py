@@ -17,8 +17,8 @@ class ScheduleData:
     """Settings of the scheduled jobs (`nornir-stack schedule`).
 
     Attributes:
-        backup_host: The host that stores the backups of the database cluster, also those of commands that you type. By
-            default this is the member that they are from.
+        backup_host: The host that stores the backups of the database cluster, also those of commands that you type.
+            `schedule install` needs it, unless the cluster has a bucket or `site.backup` saves it.
         backup_folder: The folder of these backups.
         keep_backups: The number of full backups to keep.
         mail_to: Who gets the messages by this machine's mail server. A crontab sends them without this.

@@ -229,6 +229,20 @@ def fitting_jobs(inventory: Inventory, settings: ScheduleData) -> tuple[Job, ...
     return tuple(job for job in jobs if job.steps)
 
 
+def backup_place_problems(inventory: Inventory, settings: ScheduleData) -> list[str]:
+    """Say that the nightly backups of the database would stay on its members, although the operator has not chosen that."""
+    chains = {step.chain for job in fitting_jobs(inventory, settings) for step in job.steps}
+    has_bucket = any(_has(host, "galera.backup_bucket") for host in inventory.hosts.values())
+    if "galera.backup" not in chains or "site.backup" in chains or has_bucket or settings.backup_host:
+        return []
+    return [
+        (
+            "Each backup of the database stays on the member that made it, and is lost with it. Name another host as"
+            " schedule.backup_host in defaults.yaml, or declare galera.backup_bucket. If you have no other host, name a member."
+        )
+    ]
+
+
 def _fits(step: Step, inventory: Inventory) -> bool:
     for role in step.also:
         if not any(host.has_parent_group(role) for host in inventory.hosts.values()):

@@ -105,6 +105,8 @@ def test_a_copied_schedule_gets_no_timers(
     """With systemd, `schedule install` accepts the file in /etc/cron.d as its own. Timers would run each job twice."""
     monkeypatch.setattr(schedule, "CRONTABS", folder / "cron.d")
     monkeypatch.setattr(schedule, "_BOOTED", folder)
+    with (folder / "inventory/defaults.yaml").open("a") as defaults:
+        defaults.write("  schedule: {backup_host: db3}\n")
     assert main(["schedule", "install", "--dry-run", "-i", str(folder / "inventory")]) == 0
     assert capsys.readouterr().out.splitlines().count("There is nothing to change.") == 1
 

@@ -18,7 +18,7 @@ from nornir_stack.inventory.schedule_settings import ScheduleData
 from nornir_stack.notifications.problems import Problems
 from nornir_stack.reports.report import Report
 from nornir_stack.results.status import Status
-from nornir_stack.scheduler.jobs import JOBS, Job, Step, fitting_jobs
+from nornir_stack.scheduler.jobs import JOBS, Job, Step, backup_place_problems, fitting_jobs
 from nornir_stack.scheduler.systemd_and_cron import Schedule, crontab_files, plan_files, systemd_files
 from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
 from tests.unit.fleets import fleet
@@ -444,3 +444,35 @@ def test_a_lost_member_has_one_message(
     printed = capsys.readouterr().out
     assert printed.startswith("Service degraded. (")
     assert printed.count("problem since") == messages
+
+
+@pytest.mark.parametrize(
+    ("data", "backup_host", "is_refused"),
+    [
+        ({}, None, True),
+        ({}, "a", False),
+        ({"a": {"galera": {"backup_bucket": {"name": "b"}}}}, None, False),
+        ({"a": {"galera": {"product": "percona"}}}, None, False),
+        ({"c": {"site_backup": {"folder": "/backups"}}}, None, False),
+    ],
+)
+def test_the_backups_of_a_database_need_a_place(data, backup_host, is_refused):
+    inventory = fleet({"db": ["a"], "cloud": ["c"]}, data).inventory
+    assert bool(backup_place_problems(inventory, ScheduleData(backup_host=backup_host))) == is_refused
+
+
+def test_no_schedule_keeps_backups_on_their_members_unasked(crontabs, tmp_path, monkeypatch, capsys):
+    """A job that was installed earlier, or by a copy of the crontab, still takes its backup and sends a message."""
+    (tmp_path / "site").mkdir()
+    (tmp_path / "site/defaults.yaml").write_text("data: {networks: {data: {cidr: 10.0.0.0/24}}}\n")
+    (tmp_path / "site/groups.yaml").write_text("db: {data: {galera: {cluster_name: shop}}}\n")
+    (tmp_path / "site/hosts.yaml").write_text("db1: {hostname: 10.0.0.1, groups: [db]}\n")
+    assert main(["schedule", "install", "-i", str(tmp_path / "site")]) == 2
+    assert "schedule.backup_host" in capsys.readouterr().err
+    assert not list(crontabs.iterdir())
+
+    ran = []
+    monkeypatch.setattr(schedule, "run_once", lambda args, *_, **__: ran.append(args) or Outcome(Problems(), 0))
+    assert main(["schedule", "run", "backup", "-i", str(tmp_path / "site")]) == 0
+    assert "schedule.backup_host" in capsys.readouterr().out
+    assert ran

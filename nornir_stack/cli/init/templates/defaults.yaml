@@ -35,4 +35,4 @@ data:
   #schedule:
   #  mail_to: [ops@example.net]
   #  notify: [!secret file:~/.config/cloud/chat] # a URL of Slack, Teams, Matrix or a mail server
-  #  backup_host: store1 # by default, the member that the backup is from
+  #  backup_host: store1 # stores the backups of the database. `schedule install` needs it, or a bucket
