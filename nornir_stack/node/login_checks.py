@@ -15,6 +15,7 @@ from nornir_stack.rollback.scripts import steps_script
 from nornir_stack.text import shorten_list
 
 UNDO_SECONDS = 60
+UNIT_FOLDER = "/etc/systemd/system"
 _SEND_TIMEOUT = 20.0
 _TIMER = read_script("login_timer.sh")
 _RELOAD_SSHD = read_script("reload_sshd.sh")
@@ -31,7 +32,7 @@ def checked_by_login(node: BaseNode, *paths: str) -> Iterator[None]:
             node.write_file(path, text)
 
     From the first change, the block and the login have a minute. Then the host restores the files by itself, even if the run was
-    killed. If they are settings of sshd, it reloads them before the login, and after a restore.
+    killed or the host reboots. If they are settings of sshd, it reloads them before the login, and after a restore.
     The methods of `Node` and the file tasks do all this by themselves for authorized_keys, sudoers and the settings of sshd,
     and for the mode and the owner of the login's home and its `.ssh`.
 
@@ -130,7 +131,8 @@ def _restore_commands(node: BaseNode, path: str) -> list[Command]:
 
 def _start_timer(node: BaseNode, restore: Sequence[Command], names: str) -> str:
     """Give the host the commands that restore the files. Return their folder."""
-    start = sh(_TIMER, "start", str(UNDO_SECONDS), stdin=steps_script(restore), label=f"start the timer that restores {names}")
+    words = ("start", str(UNDO_SECONDS), file_commands.HOST_FOLDER, UNIT_FOLDER)
+    start = sh(_TIMER, *words, stdin=steps_script(restore), label=f"start the timer that restores {names}")
     return node.connection.run(start, timeout=_SEND_TIMEOUT).check().text
 
 

@@ -1,29 +1,65 @@
 # shellcheck shell=sh
 # Undo a change of the logins, unless it is confirmed in time. The first to move the script decides.
-#   start SECONDS <SCRIPT   Print the folder of the script. It runs after SECONDS, even if the connection is gone.
+#   start SECONDS STATE UNITS <SCRIPT
+#       Print the folder of the script. It runs after SECONDS, even if the connection is gone. If the login can write to the folder
+#       UNITS, the script is below STATE, and also runs at a boot that comes first.
 #   confirm FOLDER          Fail if it is too late.
 #   undo FOLDER
 set -e
+
+# A sshd that has rejected its settings is started again by the script. A home may be on NFS.
+enable_at_boot() {
+    cat >"$unit" <<END
+[Unit]
+Description=Undo an unconfirmed change of the logins
+RequiresMountsFor=$folder
+After=remote-fs.target ssh.service sshd.service
+[Service]
+Type=oneshot
+ExecStart=/bin/sh $folder/finish
+END
+    chmod 0644 "$unit"
+    mkdir -p "${link%/*}"
+    ln -s "$unit" "$link"
+    sync -- "$folder/waiting" "$folder/finish" "$folder" "${folder%/*}" "$unit" "${unit%/*}" "${link%/*}"
+}
+
 case $1 in
 start)
-    folder=$(mktemp -d)
+    unit='' link=''
+    if [ -w "$4" ] && mkdir -p -- "$3" && folder=$(mktemp -d "$3/nornir-stack-login-XXXXXX"); then
+        unit=$4/${folder##*/}.service
+        link=$4/multi-user.target.wants/${folder##*/}.service
+    else
+        folder=$(mktemp -d)
+    fi
+    # Only a boot still finds `waiting`. After a failure the unit goes too: a later boot must not undo what the operator has repaired.
+    cat >"$folder/finish" <<END
+folder=\${0%/*} status=0
+[ ! -e "\$folder/waiting" ] || mv "\$folder/waiting" "\$folder/running"
+[ ! -e "\$folder/running" ] || sh -e "\$folder/running" || status=\$?
+rm -f -- '$link' '$unit'
+[ \$status = 0 ] || exit \$status
+rm -r "\$folder"
+END
     cat >"$folder/waiting"
+    [ -z "$unit" ] || enable_at_boot
     # The timer must not inherit the lock of the host.
     # shellcheck disable=SC2016  # the inner shell expands them
     setsid sh -c '
         left=$2
         while [ -e "$1/waiting" ] && [ "$left" -gt 0 ]; do sleep 1; left=$((left - 1)); done
-        mv "$1/waiting" "$1/running" && sh -e "$1/running" && rm -r "$1"
+        mv "$1/waiting" "$1/running" && sh "$1/finish"
     ' sh "$folder" "$2" </dev/null >/dev/null 2>&1 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&- &
     echo "$folder"
     ;;
 confirm)
     mv "$2/waiting" "$2/confirmed"
-    rm -r "$2"
+    sync -- "$2"
+    sh "$2/finish"
     ;;
 undo)
     mv "$2/waiting" "$2/running"
-    sh -e "$2/running"
-    rm -r "$2"
+    sh "$2/finish"
     ;;
 esac

@@ -157,12 +157,13 @@ def test_keys_that_lock_the_run_out_are_restored(nr):
     assert on(nr, f"cat {KEYS}") == own
     assert run(nr, system.authorized_keys, user="root", keys=[KEY]).changed
     assert run(nr, system.authorized_keys, user="root", keys=own.splitlines(), exclusive=True).ok
-    assert on(nr, f"sleep 2; cat {KEYS}; ls /tmp/tmp.*/waiting 2>/dev/null || :") == own
+    assert on(nr, f"sleep 2; cat {KEYS}; find /etc/systemd /var/lib/nornir-stack -name 'nornir-stack-login-*'") == own
 
 
-def test_the_host_restores_its_keys_without_the_run(nr, monkeypatch):
-    """The run loses its connection after the write."""
-    monkeypatch.setattr("nornir_stack.node.login_checks.UNDO_SECONDS", 5)
+@pytest.mark.parametrize("has_power_cut", [False, True])
+def test_the_host_restores_its_keys_without_the_run(lab, nr, monkeypatch, has_power_cut):
+    """The run loses its connection after the write. A power cut also ends the timer."""
+    monkeypatch.setattr("nornir_stack.node.login_checks.UNDO_SECONDS", 600 if has_power_cut else 5)
 
     def lose_connection(task):
         node = Node(task)
@@ -182,6 +183,9 @@ def test_the_host_restores_its_keys_without_the_run(nr, monkeypatch):
 
     own = on(nr, f"cat {KEYS}")
     assert not run(nr, lose_connection).ok
+    if has_power_cut:
+        lab.kill("node1")
+        lab.start("node1")
     assert run(nr, log_in).ok
     assert on(nr, f"cat {KEYS}") == own
 

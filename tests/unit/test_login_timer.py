@@ -1,0 +1,77 @@
+"""The script that undoes a change of the logins, in a real shell. A killed timer and the command of its unit stand for a boot."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from nornir_stack.node.login_checks import _TIMER
+from tests.unit.script_shell import Shell
+
+
+@pytest.fixture
+def shell(tmp_path):
+    shell = Shell(tmp_path, "setsid")  # so no timer runs
+    shell.write({"keys": "new\n", "units/other.service": ""})
+    return shell
+
+
+def start(shell, *, restore="echo old >keys", units="units"):
+    """Return the folder of the timer."""
+    script = f"echo '{restore}' | sh -c \"$1\" sh start 60 $PWD/state $PWD/{units}"
+    return shell.run(f"export TMPDIR=$PWD; {script}", _TIMER).stdout.strip()
+
+
+def boot(shell):
+    for link in (shell.folder / "units/multi-user.target.wants").glob("*"):
+        shell.run(re.search("ExecStart=(.*)", link.read_text())[1])
+
+
+def send(shell, verdict, folder):
+    return shell.run(_TIMER, verdict, str(Path(folder).relative_to(shell.folder))).returncode
+
+
+def list_leftovers(shell):
+    return sorted(path.parent.name for path in shell.folder.rglob("nornir-stack-login-*"))
+
+
+@pytest.mark.parametrize("state", ["waiting", "running"])
+def test_a_boot_undoes_an_unconfirmed_change(shell, state):
+    """The power may also go off during the restore."""
+    folder = Path(start(shell))
+    (unit,) = (shell.folder / "units").glob("nornir-stack-login-*")
+    verified = subprocess.run(["systemd-analyze", "verify", unit], capture_output=True, text=True, check=True)
+    assert unit.name not in verified.stderr
+    (folder / "waiting").rename(folder / state)
+    boot(shell)
+    assert (shell.folder / "keys").read_text() == "old\n"
+    assert list_leftovers(shell) == []
+
+
+@pytest.mark.parametrize(("verdict", "keys"), [("confirm", "new\n"), ("undo", "old\n")])
+def test_a_verdict_leaves_nothing_for_a_boot(shell, verdict, keys):
+    assert send(shell, verdict, start(shell)) == 0
+    assert (shell.folder / "keys").read_text() == keys
+    assert list_leftovers(shell) == []
+
+
+def test_a_boot_keeps_a_change_that_was_just_confirmed(shell):
+    folder = Path(start(shell))
+    (folder / "waiting").rename(folder / "confirmed")
+    boot(shell)
+    assert (shell.folder / "keys").read_text() == "new\n"
+    assert list_leftovers(shell) == []
+
+
+def test_a_failed_restore_is_not_repeated_by_a_boot(shell):
+    """The operator was told to repair the file. The script stays for that."""
+    assert send(shell, "undo", start(shell, restore="false")) == 1
+    assert list_leftovers(shell) == ["state"]
+
+
+def test_a_host_without_units_has_only_the_timer(shell):
+    folder = start(shell, units="missing")
+    assert list_leftovers(shell) == []
+    assert send(shell, "undo", folder) == 0
+    assert (shell.folder / "keys").read_text() == "old\n"
