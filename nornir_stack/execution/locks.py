@@ -1,10 +1,12 @@
-"""Locks: one run at a time on a host, and one run of an inventory or group on this machine."""
+"""Locks: one run at a time on a host, and one run of an inventory or group on this machine, for all its users."""
 
+import errno
 import fcntl
 import getpass
 import hashlib
 import os
 import socket
+import stat
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -18,7 +20,6 @@ from nornir.core.inventory import Host, Inventory
 from nornir_stack.connections import acquire_lock, release_lock
 from nornir_stack.errors import CancelledError, NornirStackError
 from nornir_stack.lock_held_error import LockedError
-from nornir_stack.paths import state_folder
 from nornir_stack.selection.selectors import has_shell
 
 # On tmpfs, so a reboot deletes it together with every holder.
@@ -55,6 +56,8 @@ def unlock_host(host: Host, who: str) -> None:
 
 
 _PAUSE = 0.2
+_OWNER_LENGTH = 500
+_FOR_ALL = 0o666
 
 
 @contextmanager
@@ -72,7 +75,8 @@ def inventory_lock(
     """
     hosts = sorted(f"{name} {host.hostname}" for name, host in inventory.hosts.items())
     lines = [*hosts, group] if group else hosts
-    path = state_folder() / "locks" / hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]
+    digest = hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]
+    path = _lock_folder() / f"nornir-stack-{digest}"
     end = time.monotonic() + wait
     with _opened(path) as lock:
         while True:
@@ -85,7 +89,7 @@ def inventory_lock(
                 if time.monotonic() > end:
                     lock.seek(0)
                     where = f"The group '{group}'" if group else "This inventory"
-                    raise LockedError(where, lock.read().strip() or "another run") from None
+                    raise LockedError(where, lock.read(_OWNER_LENGTH).strip() or "another run") from None
                 time.sleep(_PAUSE)
         with suppress(OSError):  # on a full disk the lock is still held, but its owner is unknown
             lock.truncate(0)
@@ -97,9 +101,38 @@ def inventory_lock(
                 lock.truncate(0)
 
 
+def _lock_folder() -> Path:
+    """Return a folder that is the same for all users. Services often have their own /tmp, but not all systems open /run/lock to all."""
+    if folder := os.environ.get("NORNIR_STACK_LOCKS"):
+        return Path(folder)
+    with suppress(OSError):
+        if Path("/run/lock").stat().st_mode & stat.S_IWOTH:
+            return Path("/run/lock")
+    return Path("/tmp")  # noqa: S108  `_open_shared` distrusts what it finds there
+
+
 def _opened(path: Path) -> TextIO:
     try:
-        path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        return path.open("a+")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        return open(_open_shared(path), "a+", encoding="utf-8", errors="replace")
     except OSError as error:
-        raise NornirStackError(f"Cannot create the lock of this inventory: {path}: {error.strerror}.") from None
+        raise NornirStackError(
+            f"Cannot create the lock of this inventory: {path}: {error.strerror}. Remove that file, or let all operators set"
+            " NORNIR_STACK_LOCKS to another folder."
+        ) from None
+
+
+def _open_shared(path: Path) -> int:
+    """Open a file that each user can lock. Another user may have put something else at its path."""
+    flags = os.O_RDWR | os.O_APPEND | os.O_NOFOLLOW | os.O_NONBLOCK
+    try:
+        descriptor = os.open(path, flags | os.O_CREAT | os.O_EXCL)
+    except FileExistsError:
+        descriptor = os.open(path, flags)  # with O_CREAT, fs.protected_regular denies the file of another user
+    else:
+        os.fchmod(descriptor, _FOR_ALL)
+    state = os.fstat(descriptor)
+    if not stat.S_ISREG(state.st_mode) or state.st_nlink != 1:
+        os.close(descriptor)
+        raise OSError(errno.EINVAL, "Not a plain file")
+    return descriptor

@@ -54,7 +54,9 @@ def ssh_host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[SshHos
     folder = tmp_path / "ssh_host"
     (folder / "programs").mkdir(parents=True)
     monkeypatch.setenv("XDG_STATE_HOME", str(folder / "state"))
+    monkeypatch.setenv("NORNIR_STACK_LOCKS", str(folder / "locks"))
     monkeypatch.setattr("nornir_stack.remote_files.shell.file_commands.HOST_FOLDER", str(folder / "files"))
+    monkeypatch.setattr("nornir_stack.node.login_checks.UNIT_FOLDER", str(folder / "units"))
     prelude = f"{PRELUDE}PATH='{folder / 'programs'}':$PATH\n"
     monkeypatch.setattr("nornir_stack.connections.shell.session.PRELUDE", prelude)
     with serving(folder) as server:

@@ -68,6 +68,7 @@ def state_folder() -> Iterator[Path]:
         pytest.fail(reason, pytrace=False)
     with TemporaryDirectory(prefix="nornir-stack-tests-", dir="/var/tmp") as folder, pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_STATE_HOME", folder)
+        patch.setenv("NORNIR_STACK_LOCKS", f"{folder}/locks")
         yield Path(folder)
 
 

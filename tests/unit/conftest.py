@@ -49,6 +49,8 @@ def _own_machine(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempP
     monkeypatch.setenv("HOME", home)
     monkeypatch.setattr("nornir_stack.execution.locks.HOST_LOCK", f"{home}/lock")
     monkeypatch.setattr("nornir_stack.remote_files.shell.file_commands.HOST_FOLDER", mkdtemp(dir=machines))
+    monkeypatch.setattr("nornir_stack.node.login_checks.UNIT_FOLDER", f"{home}/units")
+    monkeypatch.setenv("NORNIR_STACK_LOCKS", f"{home}-locks")
     for name in USER_SETTINGS:
         monkeypatch.delenv(name, raising=False)
 

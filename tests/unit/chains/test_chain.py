@@ -940,10 +940,10 @@ def test_locks_are_given_back_after_a_cut(nr: Nornir, monkeypatch: pytest.Monkey
     assert (given, ended) == ({"db1": "db1", "db2": "db2"}, [])
 
 
-def test_a_machine_that_cannot_lock_says_so(nr: Nornir, tmp_path: Path) -> None:
+def test_a_machine_that_cannot_lock_says_so(nr: Nornir, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """If this machine cannot create the lock file, the error has its path. No task runs."""
-    (tmp_path / "nornir-stack").mkdir()
-    (tmp_path / "nornir-stack" / "locks").write_text("no folder")
+    (tmp_path / "locks").write_text("no folder")
+    monkeypatch.setenv("NORNIR_STACK_LOCKS", str(tmp_path / "locks"))
     log = Log()
     report = Chain("c", Stage("a", [log.task("one")], DB)).run(nr)
     assert "Cannot create the lock of this inventory" in report.error
