@@ -36,6 +36,7 @@ def list_leftovers(shell):
     return sorted(path.parent.name for path in shell.folder.rglob("nornir-stack-login-*"))
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("state", ["waiting", "running"])
 def test_a_boot_undoes_an_unconfirmed_change(shell, state):
     """The power may also go off during the restore."""

@@ -102,6 +102,7 @@ def build_package(host: Path, name: str, source: str) -> None:
     read("dpkg-deb", "--build", str(host / "build" / name), f"{host}/{name}.deb")
 
 
+@pytest.mark.heavy
 def test_no_new_service_is_enabled_when_the_power_goes_off(host: Path) -> None:
     """The script dies before it can disable a unit. Real systemctl then does what the packages ask of it.
 
