@@ -10,6 +10,7 @@ from nornir_stack.commands import Command, Output, command, read_script, sh
 from nornir_stack.connections import try_new_login
 from nornir_stack.errors import ConnectError, NornirStackError, RollbackError, RolledBackError, UsageError
 from nornir_stack.node.commands import BaseNode
+from nornir_stack.paths import HOST_FOLDER
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.rollback.scripts import steps_script
 from nornir_stack.text import shorten_list
@@ -131,7 +132,7 @@ def _restore_commands(node: BaseNode, path: str) -> list[Command]:
 
 def _start_timer(node: BaseNode, restore: Sequence[Command], names: str) -> str:
     """Give the host the commands that restore the files. Return their folder."""
-    words = ("start", str(UNDO_SECONDS), file_commands.HOST_FOLDER, UNIT_FOLDER)
+    words = ("start", str(UNDO_SECONDS), HOST_FOLDER, UNIT_FOLDER)
     start = sh(_TIMER, *words, stdin=steps_script(restore), label=f"start the timer that restores {names}")
     return node.connection.run(start, timeout=_SEND_TIMEOUT).check().text
 

@@ -156,7 +156,7 @@ def restore_cluster(
 
 def _check_passwords(run: Run, plan: RestorePlan, request: RestoreRequest, *, serves_clients: bool) -> None:
     """Refuse while the members still run, if the restored passwords could not be replaced."""
-    run.read(check_secrets, hosts(plan.member), name="secrets").require_all()
+    run.stage("secrets", [check_secrets], hosts(plan.member))
     if serves_clients and not plan.phase:
         check_age_of_secret(run, plan.backup, request.until)
 

@@ -43,7 +43,8 @@ DRAINED_IN_VAIN = ["db2: drain", "db2: undrain"]
 def prepare(galera: NewCluster, command: str, second: str = "synced A 9") -> Cluster:
     """Build a cluster of two members, in which the command has work on db2."""
     data = {"db2": {"galera": {"address": "10.0.0.12"}}} if command == "change_address" else {}
-    cluster = galera("synced A 9", second, release={"version": "11.8"}, data=data)
+    options = {"innodb_snapshot_isolation": "OFF"}
+    cluster = galera("synced A 9", second, release={"version": "11.8"}, server_options=options, data=data)
     cluster.systems["db2"].addresses.append("10.0.0.12")
     for name in cluster.servers:
         cluster.systems[name].offered = "11.8.2" if command == "upgrade" else "10.11.9"

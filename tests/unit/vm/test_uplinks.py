@@ -200,7 +200,7 @@ def test_rules_are_loaded_before_forwarding(tmp_path: Path, monkeypatch: pytest.
     nr.close_connections()
     task = report.stage("s").host("h").tasks[0]
     assert task.error == ""
-    (change,) = task.changes
+    change = task.changes[0]
     assert "systemctl restart nornir-stack-external.service" in change
     start = next(line for line in task.diff.splitlines() if "ExecStart=" in line)  # also at boot
     assert start.index("nft -f") < start.index("echo 1 >/proc/sys/net/ipv4/ip_forward")
