@@ -14,7 +14,7 @@ lazy from nornir_stack.connections.mysql import MySqlClient
 
 
 def observe(node: Node, *argv: str | Command, exit_codes: Collection[int] | None = (0,), timeout: float = 60) -> Output:
-    """Run a command as `Node.read` does, but also after changes that a dry run has left out."""
+    """Run a command as `Node.read` does, even if a dry run has left out earlier changes."""
     return node.read(*argv, exit_codes=exit_codes, timeout=timeout, ignore_pending=True)
 
 

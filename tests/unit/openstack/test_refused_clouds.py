@@ -59,7 +59,7 @@ def site(scripted, tmp_path, monkeypatch):
     stand_in(monkeypatch, list_compute_nodes, answer(ComputeNodes((), declared=("host1",), switch_agent=OVN_CONTROLLER)))
     stand_in(monkeypatch, host_state, answer(HostState()))
     stand_in(monkeypatch, import_module(audit.__module__).readable_secrets, answer(()))
-    monkeypatch.setattr(import_module(site_commands.deploy_cloud.__module__), "check_machines", lambda _: [])
+    monkeypatch.setattr("nornir_stack.tasks.openstack.installation.preflight.check_machines", lambda _: [])
     return site
 
 

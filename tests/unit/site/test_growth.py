@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
-from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -84,7 +83,7 @@ def test_a_wrong_secret_of_keepalived_is_found_before_any_change(
     cloud = scripted(open_cloud(tmp_path))
     (tmp_path / "vrrp").write_text("as-long-as-the-other-secrets")
     monkeypatch.setattr("nornir_stack.tasks.openstack.hosts.systems.system_blockers", lambda _: [])
-    monkeypatch.setattr(import_module("nornir_stack.tasks.site.deploy_cloud"), "check_machines", lambda _: [])
+    monkeypatch.setattr("nornir_stack.tasks.openstack.installation.preflight.check_machines", lambda _: [])
     assert "4 to 8 letters" in cloud.refusal(site.deploy_cloud())
     for command in (site.deploy_database(), loadbalancer.deploy(), monitoring.deploy()):
         with pytest.raises(UsageError, match="4 to 8 letters"):

@@ -19,7 +19,6 @@ from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, Com
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.status.redundancy import full_redundancy
 from nornir_stack.tasks.openstack.upkeep import stop_and_start_instances as instances
-from nornir_stack.tasks.site.deploy_cloud import check_site
 from nornir_stack.tasks.site.replace_machine import replace_machine
 from nornir_stack.tasks.system.software.packages import packages
 from nornir_stack.tasks.vm.settings import machine_of
@@ -199,7 +198,7 @@ def test_a_cloud_without_virtual_ips_must_be_converted(
     scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     site = scripted(open_cloud(tmp_path))
-    monkeypatch.setattr(import_module(check_site.__module__), "check_machines", lambda _: [])
+    monkeypatch.setattr("nornir_stack.tasks.openstack.installation.preflight.check_machines", lambda _: [])
     site["host1"].files["/etc/libvirt/qemu/control1.xml"] = ""
     site["control1"].files["/etc/keystone/fernet-keys/0"] = "key"
     assert "Run site.convert_cloud" in site.refusal(REPLACE)
