@@ -6,15 +6,15 @@ import threading
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
-from nornir_stack.connections.shell.protocol import PRELUDE, Reply, nonce, shell_script
+from nornir_stack.connections.shell.protocol import PRELUDE, Reply, nonce
 from nornir_stack.errors import AuthenticationError, ConnectError, ConnectReason
 from nornir_stack.redaction.masking import redact
 from nornir_stack.secret import Secret, reveal
 
 OPEN_SECONDS = 30.0  # to start a shell on an open connection: sudo may ask a directory service, and a host may be slow
 _PIECE = 1 << 18
-# Print the PID and the effective user ID, without a program.
-_IDENTITY = 'while read -r _key _ _uid _ && [ "$_key" != Uid: ]; do :; done </proc/$$/status; echo "$$ $_uid"'
+# Find the effective user ID without a program. This passes the login shell, and csh would expand an exclamation mark.
+_READ_UID = 'while read -r _key _ _uid _; do [ "$_key" = Uid: ] && break; done </proc/$$/status'
 
 
 class RemoteProcess(Protocol):
@@ -76,22 +76,20 @@ class Session:
     def __init__(self, transport: Transport, sudo: Sudo | None) -> None:
         self._transport = transport
         self.ended = False
-        mark = nonce()
-        self._greeting = _Greeting(mark)
+        self._greeting = _Greeting(nonce())
         self._pending = PendingReply(self._greeting.feed)
         prefix = "" if sudo is None else f"sudo -S -p {self._greeting.prompt} -- " if sudo.password else "sudo -n -- "
-        line = f"{self._greeting.introduction}; exec {prefix}sh -c 'echo {mark}; exec sh'"
+        line = f"{self._greeting.introduction}; exec {prefix}sh -c '{self._greeting.script}; exec sh'"
         self._process = transport.start(line, self._received, self._lost)
         try:
             self._wait_for_greeting(self._pending, sudo)
             if not self._greeting.is_complete:
                 self._send_password(sudo)
-            ready, reply = self.exchange(PRELUDE.encode() + shell_script(_IDENTITY, mark := nonce()), mark)
-            self._wait_for_greeting(ready, None)
+            self._process.write(PRELUDE.encode())  # it prints nothing, so it shares the round trip of the first script
         except BaseException:  # also on Ctrl-C: otherwise the remote shell keeps running
             self.close()
             raise
-        self.pid, self.uid = map(int, reply.out.split())
+        self.pid, self.uid = self._greeting.identity
         self.account = self._greeting.account
 
     def _wait_for_greeting(self, pending: PendingReply, sudo: Sudo | None) -> None:
@@ -211,19 +209,27 @@ class Session:
 
 
 class _Greeting:
-    """Waits for the shell's first line, after all that a login prints, or for sudo's next prompt."""
+    """Waits for the shell's first line in both streams, after all that a login prints, or for sudo's next prompt."""
 
     def __init__(self, mark: str) -> None:
         self.prompt = f"{mark}p"
         self.introduction = f'printf "%s\\n" "{mark}l $USER {mark}h $HOME"'  # for the login shell, which may be csh or fish
         self._introduced = re.compile(f"{mark}l (.*) {mark}h (.*)")
-        self._line = f"{mark}\n".encode()
+        self.script = f"{_READ_UID}; echo {mark} >&2; echo {mark} $$ $_uid"
+        self._error_line = f"{mark}\n"
+        self._identity_line = re.compile(rf"{mark} (\d+) (\d+)\n".encode())
         self._streams = (bytearray(), bytearray())
         self._prompts = 0
 
     @property
     def is_complete(self) -> bool:
-        return self._line in self._streams[0]
+        return bool(self.identity) and self._error_line.encode() in self._streams[1]
+
+    @property
+    def identity(self) -> list[int]:
+        """The PID and the effective user ID of the shell, once it has printed them."""
+        found = self._identity_line.search(self._streams[0])
+        return [int(number) for number in found.groups()] if found else []
 
     @property
     def has_login_shell(self) -> bool:
@@ -242,7 +248,7 @@ class _Greeting:
     def other_output(self) -> str:
         """The end of what was printed instead of the shell's first line."""
         text = b" ".join(self._streams[::-1]).decode("utf-8", "replace")
-        text = self._introduced.sub("", text.replace(self.prompt, ""))
+        text = self._introduced.sub("", text.replace(self.prompt, "").replace(self._error_line, ""))
         return " ".join(redact(text).split())[-300:]
 
     def feed(self, data: bytes, stderr: bool) -> bool:

@@ -14,6 +14,7 @@ from uuid import uuid4
 import pytest
 
 from nornir_stack.commands import Command, command, sh
+from nornir_stack.connections.event_loop import get_loop
 from nornir_stack.connections.local import LocalTransport
 from nornir_stack.connections.shell import locks
 from nornir_stack.connections.shell.connection import ShellConnection
@@ -401,6 +402,32 @@ def test_startup_files_that_prevent_commands(monkeypatch: pytest.MonkeyPatch, st
     assert "ForceCommand" in str(caught.value)  # a client cannot tell it from a startup file
 
 
+def test_a_new_shell_needs_no_exchange_and_drops_the_output_of_the_login(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The two streams are independent, so a warning of the login can arrive after the shell's first line."""
+
+    class Login(LocalTransport):
+        def start(self, line: str, received: Callable[[bytes, bool], None], ended: Callable[[], None]) -> LocalProcess:
+            def late(data: bytes, stderr: bool) -> None:
+                if stderr:
+                    held.extend(data)
+                    get_loop().call_later(0.2, deliver)
+                else:
+                    received(data, stderr)
+
+            def deliver() -> None:
+                received(bytes(held), True)
+                held.clear()
+
+            held = bytearray()
+            return super().start(f"echo Welcome; echo Warning >&2; {line}", late, ended)
+
+    with monkeypatch.context() as patch:
+        patch.delattr(Session, "exchange")
+        shell = ShellConnection(Login())
+    with closing(shell):
+        assert answers(shell)
+
+
 def test_the_password_is_sent_only_to_sudos_prompt(sudo: None, tmp_path: Path) -> None:
     """If sudo needs no password, the shell would run it as a command."""
     (tmp_path / "sudo").write_text('#!/bin/sh\nshift 4; exec "$@"\n', "utf-8")
@@ -457,7 +484,7 @@ class UserTransport(LocalTransport):
         self._uid = uid
 
     def start(self, line: str, received: Callable[[bytes, bool], None], ended: Callable[[], None]) -> LocalProcess:
-        return super().start(line.replace("exec sh'", f"exec setpriv --reuid {self._uid} sh'"), received, ended)
+        return super().start(line.replace("exec sh -c", f"exec setpriv --reuid {self._uid} sh -c"), received, ended)
 
 
 @pytest.fixture
