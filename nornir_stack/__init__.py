@@ -11,9 +11,15 @@ import lazy_loader
 lazy from nornir.core import Nornir
 
 from nornir_stack.quick_exit import skip_last_collections
+from nornir_stack.quick_import import paused_garbage_collector
 
-__getattr__, _, __all__ = lazy_loader.attach_stub(__name__, __file__)
+_import_name, _, __all__ = lazy_loader.attach_stub(__name__, __file__)
 atexit.register(skip_last_collections)  # first, so that it runs after the handlers of the other modules
+
+
+def __getattr__(name: str) -> object:
+    with paused_garbage_collector():
+        return _import_name(name)
 
 
 def __dir__() -> list[str]:
@@ -45,9 +51,10 @@ def open(path: str | Path = "inventory") -> Nornir:  # noqa: A001  `nr = nornir_
     Raises:
         InventoryError: The files have errors. The exception lists all of them.
     """
-    from nornir_stack.inventory import load  # noqa: PLC0415  imported on first use, as all names
-    from nornir_stack.inventory.declared_secrets import hide_declared_secrets  # noqa: PLC0415  likewise
-    from nornir_stack.reports.is_notebook import display_inventories  # noqa: PLC0415  likewise
+    with paused_garbage_collector():
+        from nornir_stack.inventory import load  # noqa: PLC0415  imported on first use, as all names
+        from nornir_stack.inventory.declared_secrets import hide_declared_secrets  # noqa: PLC0415  likewise
+        from nornir_stack.reports.is_notebook import display_inventories  # noqa: PLC0415  likewise
 
     display_inventories()
     nr = load(path).nornir()

@@ -18,6 +18,7 @@ from nornir.core.plugins.connections import CONNECTIONS_PLUGIN_PATH, ConnectionP
 
 from nornir_stack.entry_points import entry_points
 from nornir_stack.errors import UsageError
+from nornir_stack.quick_import import paused_garbage_collector
 from nornir_stack.signatures import signature_of
 from nornir_stack.value_parsers import parse_switch
 lazy from nornir_stack.secret import Secret
@@ -86,7 +87,8 @@ class _LazyPlugin:
 
     def load(self) -> Any:
         try:
-            return self.entry.load()
+            with paused_garbage_collector():
+                return self.entry.load()
         except Exception as error:  # another project's module can raise anything
             raise UsageError(f"Cannot import the connection plugin '{self.entry.name}': {error}") from error
 

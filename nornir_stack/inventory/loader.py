@@ -1,8 +1,6 @@
 """Load an inventory from a folder with Nornir's three files, or by Nornir's config.yaml. Report all errors together."""
 
-import gc
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -39,6 +37,7 @@ from nornir_stack.inventory.roles import ExtraSettings, Roles, add_hostnames
 from nornir_stack.inventory.routes import add_routes
 from nornir_stack.inventory.unused_roles import check_unused_roles
 from nornir_stack.inventory.yaml_source import Problem
+from nornir_stack.quick_import import paused_garbage_collector
 lazy from nornir_stack.execution.dask.runner import DaskRunner
 lazy from nornir_stack.execution.host_runner import MAX_WORKERS
 lazy from nornir_stack.execution.runner import StackRunner
@@ -51,20 +50,8 @@ def load(path: str | Path = "inventory", *, roles: ExtraSettings | None = None) 
         path: The folder, or a config.yaml of Nornir with any inventory plugin.
         roles: Settings classes by role, in addition to the entry points `nornir_stack.roles`.
     """
-    with _paused_garbage_collector():
+    with paused_garbage_collector():
         return _load(path, roles)
-
-
-@contextmanager
-def _paused_garbage_collector() -> Iterator[None]:
-    """Pause it while a large inventory is created. It would search all objects again and again, and none of them is garbage."""
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
 
 
 def _load(path: str | Path, roles: ExtraSettings | None) -> LoadedInventory:

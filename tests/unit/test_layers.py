@@ -27,7 +27,8 @@ ORDER = """
     connections.port_probe  connections.tempest  connections.client
     node  arguments  results  rollback  connections  changes  remote_files  settings  validation  selection  commands
     entry_points  paths  caching  signatures  stored_formats  text  value_parsers  secret  lock_held_error
-    errors  redaction  quick_exit  exit_codes  faces
+    errors  redaction
+    quick_import  quick_exit  exit_codes  faces
 """.split()  # noqa: SIM905  the lines show the layers
 # The same for the files and folders of tasks/openstack, so that no two folders import each other.
 OPENSTACK = """
