@@ -1,10 +1,13 @@
 """Compare the file tasks with pyinfra, Ansible with Mitogen, rsync and scp. It needs the packages openssh-server and rsync.
 
-    python -m benchmarks.files [site] [loop] [tree] [large] [--rounds N] [--peers NAME ...]
+    python -m benchmarks.files [site] [loop] [tree] [folders] [large] [--rounds N] [--peers NAME ...]
 
 The hosts are loopback addresses, so all of them share the processors and the disk of this machine. Run it as root, so that each
-host has its own lock. Each peer is a program in `peers/`. Its time includes the start and the logins, and its result is compared
-with the source. The programs take turns, and each figure is the median of the rounds.
+host has its own lock. A peer in Python is a program in `peers/`, and rsync and scp start directly. The time includes the start and
+the logins, and the result is compared with the source. The programs take turns, and each figure is the median of the rounds.
+
+`rsync` trusts sizes and times. So does `rsync-at-once`, which sends its whole list first, and is the fastest for a large tree on a
+distant host. `rsync-checksum` compares the content, as this library does.
 """
 
 import argparse
@@ -12,6 +15,7 @@ import compileall
 import getpass
 import json
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -24,6 +28,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
+from typing import Any
 
 from benchmarks.delay import delayed
 from benchmarks.environments import python_of
@@ -31,7 +36,13 @@ from benchmarks.sshd import loopback_addresses, sshd
 
 HERE = Path(__file__).resolve().parent
 OURS = "nornir_stack"
-PEERS = ("pyinfra", "mitogen", "openssh")
+PROGRAMS = {
+    "rsync": ("rsync", "-a"),
+    "rsync-at-once": ("rsync", "-a", "--no-inc-recursive"),
+    "rsync-checksum": ("rsync", "-a", "--no-inc-recursive", "--checksum"),
+    "scp": ("scp", "-q", "-r"),
+}
+PEERS = ("pyinfra", "mitogen", *PROGRAMS)
 ROUND_TRIP = 0.03
 TEMPLATE = "host = {{ address }}\nnumber = {{ number }}\n"
 
@@ -43,15 +54,16 @@ class Job:
     title: str
     peers: tuple[str, ...]
     hosts: int
-    goal: float
+    goal: float | None = None
     round_trip: float = ROUND_TRIP
 
 
 JOBS = {
     "site": Job("4 folders, 20 rendered files, a tree of 100", ("pyinfra", "mitogen"), hosts=10, goal=1 / 3),
     "loop": Job("the same, file by file", ("pyinfra", "mitogen"), hosts=10, goal=1 / 2),
-    "tree": Job("10,000 files with one change", ("openssh",), hosts=1, goal=1.5),
-    "large": Job("1 GB to three hosts", ("openssh",), hosts=3, goal=1.3, round_trip=0),
+    "tree": Job("10,000 files with one change", ("rsync", "rsync-at-once", "rsync-checksum"), hosts=1, goal=1.5),
+    "folders": Job("400 folders get one new file each", ("rsync",), hosts=1),
+    "large": Job("1 GB to three hosts", ("scp",), hosts=3, goal=1.3, round_trip=0),
 }
 
 
@@ -87,7 +99,8 @@ def compare(name: str, job: Job, rounds: int) -> None:
         seconds, memory = map(median, zip(*by_peer[OURS], strict=True))
         for peer in job.peers:
             theirs = median(duration for duration, _ in by_peer[peer])
-            cells = f"{seconds:.1f} | {memory:.0f} | {peer} | {theirs:.1f} | {seconds / theirs:.2f} | {job.goal:.2f}"
+            goal = f"{job.goal:.2f}" if job.goal else ""
+            cells = f"{seconds:.2f} | {memory:.0f} | {peer} | {theirs:.2f} | {seconds / theirs:.2f} | {goal}"
             print(f"| {job.title}{run} | {cells} |", flush=True)
 
 
@@ -98,8 +111,9 @@ def write_source(name: str, source: Path) -> None:
             for _ in range(1000):
                 file.write(os.urandom(1_000_000))
         return
-    for number in range(10_000 if name == "tree" else 100):
-        path = source / f"part{number // 25}/file{number}"
+    files, per_folder = {"tree": (10_000, 25), "folders": (400, 1)}.get(name, (100, 25))
+    for number in range(files):
+        path = source / f"part{number // per_folder}/file{number}"
         path.parent.mkdir(exist_ok=True)
         path.write_text("".join(f"line {line} of file {number}\n" for line in range(50)))
 
@@ -132,6 +146,8 @@ def measure(peer: str, name: str, folder: Path, login: dict[str, object]) -> dic
             if name == "tree":
                 shutil.copytree(folder / "source", f"{home}/{address}/tree")
                 Path(home, address, "tree/part7/file180").write_text("old")
+            if name == "folders":
+                shutil.copytree(folder / "source", f"{home}/{address}/tree", ignore=shutil.ignore_patterns("file*"))
         Path(home, "template.j2").write_text(TEMPLATE)
         os.sync()
         job = {**login, "name": name, "folder": home, "source": f"{folder}/source", "template": f"{home}/template.j2"}
@@ -147,16 +163,28 @@ def measure(peer: str, name: str, folder: Path, login: dict[str, object]) -> dic
         return figures
 
 
+def commands_of(peer: str, job: dict[str, Any]) -> list[list[str]]:
+    """Return the commands that do a job together."""
+    if peer not in PROGRAMS:
+        return [[python_of(peer), str(HERE / f"peers/files_by_{peer}.py"), json.dumps(job)]]
+    options = ["-F", "none", "-i", job["key"], f"-oPort={job['port']}", f"-oUserKnownHostsFile={job['known_hosts']}"]
+    words = [*options, job["source"]] if peer == "scp" else ["-e", shlex.join(["ssh", *options]), f"{job['source']}/"]
+    return [[*PROGRAMS[peer], *words, f"{job['user']}@{host}:{job['folder']}/{host}/tree"] for host in job["hosts"]]
+
+
 def run_peer(peer: str, job: dict[str, object], home: str) -> tuple[float, float]:
-    command = [python_of(peer), str(HERE / f"peers/files_by_{peer}.py"), json.dumps(job)]
+    commands = commands_of(peer, job)
     environment = {"PATH": os.environ["PATH"], "HOME": home, "PYTHONPATH": str(HERE.parent) if peer == OURS else ""}
     started = time.perf_counter()
-    process = subprocess.Popen(command, env=environment)
-    _, status, usage = os.wait4(process.pid, 0)
-    process.returncode = os.waitstatus_to_exitcode(status)
-    if process.returncode:
+    processes = [subprocess.Popen(command, env=environment) for command in commands]
+    kilobytes = 0
+    for process in processes:
+        _, status, usage = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+        kilobytes += usage.ru_maxrss
+    if any(process.returncode for process in processes):
         sys.exit(f"{peer} failed.")
-    return time.perf_counter() - started, usage.ru_maxrss / 1000
+    return time.perf_counter() - started, kilobytes / 1000
 
 
 if __name__ == "__main__":

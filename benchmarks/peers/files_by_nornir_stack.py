@@ -20,7 +20,7 @@ def work(task: Task) -> None:
         node.run_task(system.upload, source=f"{JOB.source}/bundle", path=f"{top}/tree/bundle")
         return
     rendered = {}
-    if JOB.name != "tree":
+    if JOB.name in {"site", "loop"}:
         for number in range(4):
             node.make_directory(f"{top}/etc{number}")
         template = Path(JOB.template).read_text()
