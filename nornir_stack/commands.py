@@ -30,8 +30,8 @@ class Command:
     label: str = ""
     secret_output: bool = False
     max_output: int | None = MAX_OUTPUT  # bytes. A command that prints more is ended
-    # stdin is a piece of a file whose checksum is compared later. The command starts before it is complete, and gets no end of
-    # file, so it must count the bytes.
+    # A part of stdin does no harm, as with a piece of a file whose checksum is compared later. The command starts before stdin is
+    # complete, and gets no end of file, so it must count the bytes.
     is_piece: bool = False
 
     def __post_init__(self) -> None:

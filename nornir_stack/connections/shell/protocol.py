@@ -11,7 +11,7 @@ write into its streams.
 
 A connection can end in the middle of a script. Each script is one `{ ...; }`, which a shell reads completely before it runs any
 part. No command starts before its stdin has arrived completely. So no half file is written, and no half dump is loaded. The
-exception is a piece of a file (`Command.is_piece`), of which any beginning is of use.
+exception is a stdin of which any beginning is harmless (`Command.is_piece`), such as a piece of a file.
 """
 
 import re

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.file_tasks.tree.local import Entry, Folder, Link, LocalTree
-from nornir_stack.file_tasks.tree.on_host import HostTree
+from nornir_stack.file_tasks.tree.on_host import HostEntry, HostTree
 from nornir_stack.file_tasks.upload import safe_mode
 from nornir_stack.remote_files.states import LINK, FileState, has_other_attributes
 
@@ -42,13 +42,14 @@ def plan_tree(host: str, wanted: LocalTree, now: HostTree, *, delete: bool, owne
     plan = TreePlan()
     conflicts = set()
     for name, entry in wanted.entries.items():
-        state = now.entries.get(name)
-        if state is None:
+        listed = now.entries.get(name)
+        if listed is None:
             plan.new.append(name)
-        elif _has_kind(state, entry):
-            if _differs(state, entry, owner):
+        elif _has_kind(listed.alike, entry):
+            if _differs(listed, entry, owner):
                 plan.different.append(name)
         elif name in kept:
+            state = now.state(name)
             advice = "It has excluded or mounted content. Move it away." if delete else "Move it away, or pass delete=yes."
             raise RefusedError(
                 f"{host}: {state.path} is a {state.kind}, but the source has another kind of file there. {advice}"
@@ -115,13 +116,13 @@ def _has_kind(state: FileState, entry: Entry) -> bool:
             return state.kind.startswith("regular")
 
 
-def _differs(state: FileState, entry: Entry, owner: str) -> bool:
-    if new_mode(state, entry, owner) or has_other_attributes(state, mode="", owner=owner):
+def _differs(listed: HostEntry, entry: Entry, owner: str) -> bool:
+    if new_mode(listed.alike, entry, owner) or (owner and has_other_attributes(listed.alike, mode="", owner=owner)):
         return True
     match entry:
         case Folder():
             return False
         case Link(target):
-            return state.target != target
+            return listed.target != target
         case _:
-            return state.sha256 != entry.checksum
+            return listed.sha256 != entry.checksum

@@ -3,9 +3,10 @@
 import hashlib
 import os
 import posixpath
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
+from fnmatch import translate
 from pathlib import Path
 
 from nornir_stack.errors import UsageError
@@ -28,19 +29,21 @@ class Exclusions:
                 self.paths.append(pattern.removeprefix("./").lstrip("/"))
             else:
                 self.names.append(pattern)
+        self._name, self._path = _any_of(self.names), _any_of(self.paths)
 
     def match(self, path: str) -> bool:
         """Return whether a pattern names this entry itself."""
-        name = path.rpartition("/")[2]
-        if any(fnmatchcase(name, pattern) for pattern in self.names):
-            return True
-        return any(fnmatchcase(path, pattern) for pattern in self.paths)
+        return bool(self._name.match(path.rpartition("/")[2]) or self._path.match(path))
 
     def cover(self, path: str) -> bool:
         """Return whether a pattern names this entry or a folder above it."""
         while path and not self.match(path):
             path = posixpath.dirname(path)
         return bool(path)
+
+
+def _any_of(patterns: Sequence[str]) -> re.Pattern[str]:
+    return re.compile("|".join(map(translate, patterns)) or "(?!)")
 
 
 @dataclass(frozen=True)
@@ -80,7 +83,7 @@ class LocalTree:
 
 
 def scan_tree(source: str, exclude: Sequence[str], render: Callable[[str], str] | None) -> LocalTree:
-    """Read a folder. Links in it are not followed.
+    """Read a folder. Links in it are not followed, and its files are examined later.
 
     Args:
         source: The folder.
@@ -116,7 +119,7 @@ def _add_folder(tree: LocalTree, prefix: str, render: Callable[[str], str] | Non
         elif render and Path(path).suffix == _TEMPLATE_SUFFIX:
             _add_template(tree, path, local_file(item.path), render)
         else:
-            tree.entries[path] = local_file(item.path)
+            tree.entries[path] = LocalFile(item.path) if item.is_file() else local_file(item.path)  # which names the problem
 
 
 def _add_template(tree: LocalTree, template: str, file: LocalFile, render: Callable[[str], str]) -> None:

@@ -77,7 +77,7 @@ class _Writer:
 
     def __init__(self, node: Node, wanted: LocalTree, now: HostTree, top: str, owner: str) -> None:
         self._node, self._files = node, node.host_files
-        self._wanted, self._now = wanted.entries, now.entries
+        self._wanted, self._now = wanted.entries, now
         self._top, self._owner = top, owner
 
     def _path(self, name: str) -> str:
@@ -85,8 +85,8 @@ class _Writer:
 
     def _bytes_of(self, name: str) -> int:
         """Return how many bytes the old and the new content of an entry need in a batch."""
-        state, entry = self._now.get(name), self._wanted.get(name)
-        old = min(state.size, DIFF_BYTES) if state else 0
+        listed, entry = self._now.entries.get(name), self._wanted.get(name)
+        old = min(listed.size, DIFF_BYTES) if listed else 0
         return old + (entry.size if isinstance(entry, LocalFile | Rendered) else 0)
 
     def _split_large(self, names: Sequence[str], limit: int) -> tuple[list[str], dict[str, LocalFile]]:
@@ -169,7 +169,7 @@ class _Writer:
         states = self._read_states(regular)
         changes = []
         for name in names:
-            path, entry, listed = self._path(name), self._wanted[name], self._now[name]
+            path, entry, listed = self._path(name), self._wanted[name], self._now.state(name)
             match entry:
                 case Link(target):
                     replace_link(self._node, path, listed.target, target, owner=self._owner)
@@ -188,8 +188,9 @@ class _Writer:
 
     def remove(self, names: Sequence[str]) -> None:
         for batch in batches.in_batches(names, self._bytes_of):
-            states = self._read_states([name for name in batch if self._now[name].kind.startswith("regular")])
-            self._files.apply(*(self._plan_removal(name, states.get(name) or self._now[name]) for name in batch))
+            listed = {name: self._now.state(name) for name in batch}
+            states = self._read_states([name for name in batch if listed[name].kind.startswith("regular")])
+            self._files.apply(*(self._plan_removal(name, states.get(name) or listed[name]) for name in batch))
 
     def _plan_removal(self, name: str, now: FileState) -> FileChange:
         path = self._path(name)

@@ -1,31 +1,57 @@
 # shellcheck shell=sh disable=SC2154  # store.sh sets $store, stage.sh $stage, paths.sh $path, and file_commands.py $format
-# Create entries in one folder, and the content of those that are folders. $1: the top of a tree. $2: the folder in it, which is '' or
-# begins with a slash. No link in that part is followed. $3: a number for the stage, $4: the folder of the records.
-# The first $5 bytes of stdin are the steps, which call programs and the functions below. They are no arguments, which all users
+# Create entries in several old folders, and the content of those that are folders. $1: the folder of the records.
+# The first $2 bytes of stdin are the steps, which call programs and the functions below. They are no arguments, which all users
 # could see. Each NAME begins with `./`.
-# All entries are complete in the stage before one is moved to its place. Unlike write.sh, this needs at most one program for a file,
+# Then follow three arguments for each old folder: the top of a tree; the folder in it, which is '' or begins with a slash, and in
+# which no link is followed; and a number for its stage.
+# All entries are complete in the stages before one is moved to its place. Unlike write.sh, this needs at most one program for a file,
 # because there is no old file whose attributes or content must survive.
 set -e
-resolve "$1" && [ -d "$path" ] || { echo "the folder $1 does not exist" >&2; exit 1; }
-folder=${path%/}$2
-find_store "$4"
-steps=$(head -c "$5")
+find_store "$1"
+steps=$(head -c "$2")
+shift 2
 umask 077
-enter "$folder"
-exec 6<.
-place=/proc/self/fd/6
-stage_path=$folder/.nornir-stack.$3.part
-take_stage
-trap 'cd -P "$place"; close_stage' EXIT
-trap 'exit 143' TERM INT HUP
-mkdir -- "$stage/new.part"
-cd -P -- "$stage/new.part"
+count=0 places='' stages='' contents=''
 
-# make_record_folders NAME... If there is no space for the records, the next change only keeps a copy too many.
+# hold TOP FOLDER NUMBER...: open each folder and its stage, and then run the steps. A shell has few descriptors, so a subshell waits
+# in each folder. Its entries in /proc are handles that no other user can redirect, and one program can work on all of them.
+# The steps have the path of the first folder as $folder1, its handle as $place1, that of its new content as $content1, and so on.
+hold() {
+    resolve "$1" && [ -d "$path" ] || { echo "the folder $1 does not exist" >&2; exit 1; }
+    folder=${path%/}$2
+    enter "$folder"
+    stage_path=$folder/.nornir-stack.$3.part
+    take_stage
+    read -r holder _ </proc/self/stat
+    place=/proc/$holder/cwd content=/proc/$holder/fd/5/new.part count=$((count + 1))
+    eval "folder$count=\$folder place$count=\$place content$count=\$content"
+    places="$places $place" stages="$stages $place/${stage_path##*/}" contents="$contents $content"
+    shift 3
+    trap close_stage EXIT
+    trap 'exit 143' TERM INT HUP
+    if [ $# = 0 ]; then (run_steps); else (hold "$@"); fi
+    trap - EXIT
+}
+
+# shellcheck disable=SC2086  # lists of handles
+run_steps() {
+    mkdir -- $contents
+    eval "$steps"
+    sync -- $places
+    rmdir -- $contents $stages
+}
+
+# use FOLDER PLACE CONTENT: choose the folder of the next names.
+use() {
+    folder=$1 place=$2
+    cd -P -- "$3"
+}
+
+# make_record_folders PATH... If there is no space for the records, the next change only keeps a copy too many.
 make_record_folders() {
     for name; do
         shift
-        [ -d "$store/written$folder${name#.}" ] || set -- "$@" "$store/written$folder${name#.}"
+        [ -d "$store/written$name" ] || set -- "$@" "$store/written$name"
     done
     [ $# = 0 ] || mkdir -p -- "$@" 2>/dev/null || :
 }
@@ -45,9 +71,23 @@ write_stdin() {
     record "$1" "$2"
 }
 
-# sync_files NAME... Parallel calls share the commits of the file system's journal.
+# sync_files PATH... For many files, one pass over the file system does most of the work, and otherwise parallel calls share the
+# commits of its journal. Each file is synchronized in any case, since only that reports its errors.
 sync_files() {
-    if [ $# -le 32 ]; then sync -- "$@"; else printf '%s\0' "$@" | xargs -0 -n 32 -P 4 sync --; fi
+    if [ $# -le 32 ] || { has_little_to_write && sync -f -- "$1" 2>/dev/null; }; then
+        sync -- "$@"
+    else
+        printf '%s\0' "$@" | xargs -0 -n 32 -P 4 sync --
+    fi
+}
+
+# has_little_to_write: tell whether less than 32 MiB of all programs wait for the disks.
+has_little_to_write() {
+    waiting=0
+    while read -r key kibibytes _; do
+        case $key in Dirty: | Writeback:) waiting=$((waiting + kibibytes)) ;; esac
+    done </proc/meminfo
+    [ "$waiting" -lt 32768 ]
 }
 
 # move NAME...
@@ -59,7 +99,4 @@ move() {
     fi
 }
 
-eval "$steps"
-sync -- .
-rmdir -- "$stage/new.part" "./${stage_path##*/}"
-trap - EXIT
+hold "$@"

@@ -131,9 +131,11 @@ def install_command(path: str, content: FileState, *, mode: str, owner: str, now
     return sh(_INSTALL, *words, label=f"write {path}{_naming(copy)}")
 
 
-def create_command(top: str, folder: str, *, stage: int, steps: bytes, contents: Sequence[bytes], label: str) -> Command:
-    """Return the command that creates entries in a folder. create.sh explains the arguments."""
-    words = (top, folder, str(stage), HOST_FOLDER, str(len(steps)))
+def create_command(folders: Sequence[tuple[str, str, int]], *, steps: bytes, contents: Sequence[bytes], label: str) -> Command:
+    """Return the command that creates entries in folders. create.sh explains the arguments."""
+    words = [HOST_FOLDER, str(len(steps))]
+    for top, folder, stage in folders:
+        words += [top, folder, str(stage)]
     return sh(_CREATE, *words, stdin=b"".join([steps, *contents]), label=label)
 
 

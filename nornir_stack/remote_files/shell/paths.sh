@@ -50,9 +50,12 @@ is_closed() {
     rights=$(stat -c '%u %a' -- "$1") && is_trusted "${rights% *}" && [ $((0${rights#* } & 022)) = 0 ]
 }
 
-# enter FOLDER: make a resolved folder the working directory.
+# enter FOLDER: make a resolved folder the working directory. dash asks the kernel for $PWD, which saves a program. Other shells,
+# such as bash, compute it from the path.
 enter() {
     cd -P -- "${1:-/}" || exit 1
+    # shellcheck disable=SC3013  # dash, bash and busybox all have -ef
+    if [ /proc/self/exe -ef /bin/dash ] && [ "$PWD" = "${1:-/}" ]; then return 0; fi
     require_opened /proc/self/cwd "${1:-/}"
 }
 

@@ -20,9 +20,10 @@ open_stage() {
 take_stage() {
     [ -e "./${stage_path##*/}" ] || [ -L "./${stage_path##*/}" ] || mkdir -m 700 -- "./${stage_path##*/}"
     [ ! -L "./${stage_path##*/}" ] || refuse "$stage_path is a link. Remove it."
-    exec 5<"./${stage_path##*/}/."
-    require_opened "$stage" "$stage_path"
+    enter "$stage_path"
+    exec 5<.
     is_closed "$stage/." || refuse "Another user can write to $stage_path. Remove it."
+    cd -P .. || exit 1 # to move the stage to another folder, a user would have to write to it (rename(2))
     for entry in "$stage"/*.part; do
         [ ! -e "$entry" ] || [ "${entry##*/}" = "${1-}" ] || rm -rf --one-file-system -- "$entry"
     done

@@ -4,17 +4,19 @@ import itertools
 import os
 import re
 import shutil
+from collections import Counter
 from pathlib import Path
 
 import pytest
 
 from nornir_stack import Node, RefusedError, Secret
+from nornir_stack.connections import get_open_shell
 from nornir_stack.connections.shell import session
 from nornir_stack.file_tasks import local_files
 from nornir_stack.file_tasks.tree.comparison import plan_tree
 from nornir_stack.file_tasks.tree.local import Exclusions, Folder, LocalTree
-from nornir_stack.file_tasks.tree.on_host import HostTree
-from nornir_stack.remote_files.shell import batches
+from nornir_stack.file_tasks.tree.on_host import HostEntry, HostTree
+from nornir_stack.remote_files.shell import batches, creation
 from nornir_stack.remote_files.states import new_directory
 from nornir_stack.tasks import system
 from tests.unit.file_tasks.conftest import make_tree, mode_of, read_tree
@@ -74,22 +76,81 @@ def test_the_number_of_commands_does_not_grow_with_the_files(host):
         assert len(host.sent) == commands
 
 
-def test_the_number_of_programs_does_not_grow_with_new_folders(host, tmp_path, monkeypatch):
+@pytest.fixture
+def log(tmp_path, monkeypatch):
+    """A file with a line for each start of the usual programs, with their arguments."""
     log = tmp_path / "programs"
     (tmp_path / "bin").mkdir()
-    for program in ("mkdir", "chmod", "mv", "readlink", "sync"):
-        (tmp_path / "bin" / program).write_text(f'#!/bin/sh\necho {program} >>{log}\nexec {shutil.which(program)} "$@"\n')
+    for program in ("mkdir", "chmod", "head", "mv", "readlink", "rmdir", "stat", "sync"):
+        (tmp_path / "bin" / program).write_text(f'#!/bin/sh\necho {program} "$@" >>{log}\nexec {shutil.which(program)} "$@"\n')
         (tmp_path / "bin" / program).chmod(0o755)
+    (tmp_path / "bin/sh").symlink_to(shutil.which("dash"))
     monkeypatch.setattr(session, "PRELUDE", f"{session.PRELUDE}PATH={tmp_path}/bin:$PATH\n")
+    return log
+
+
+def programs_in(log):
+    return Counter(line.split()[0] for line in log.read_text().splitlines())
+
+
+def test_the_number_of_programs_does_not_grow_with_new_folders(host, log):
     started = []
     for folders in (1, 10):
         make_tree(host.source, {f"d{number}/e/file": "x" for number in range(folders)})
         log.write_text("")
         assert host.run(system.tree, **of(host, path=f"{host.root}/{folders}")).ok
         assert read_tree(host.root / str(folders)) == read_tree(host.source)
-        started.append(log.read_text().split())
+        started.append(programs_in(log))
     assert "mv" in started[0]
     assert started[0] == started[1]
+
+
+def test_an_old_folder_costs_three_programs(host, log):
+    started = []
+    for folders in (1, 2):
+        make_tree(host.source, {f"d{number}/file": "x" for number in range(folders)})
+        make_tree(host.root / str(folders), {f"d{number}": None for number in range(folders)})
+        log.write_text("")
+        assert host.run(system.tree, **of(host, path=f"{host.root}/{folders}")).ok
+        started.append(programs_in(log))
+    assert started[1] - started[0] == {"mkdir": 1, "stat": 1, "mv": 1}
+
+
+def test_each_new_file_is_on_the_disk_before_it_gets_its_name(host, log):
+    make_tree(host.source, {f"file{number}": "x" for number in range(40)})
+    assert host.run(system.tree, **of(host)).ok
+    before, _, after = log.read_text().partition("\nmv ")
+    synchronized = " ".join(re.findall(r"(?m)^sync -- .*", before))
+    assert set(re.findall(r"file\d+", synchronized)) == set(read_tree(host.source))
+    assert "\nsync -- " in after
+
+
+@pytest.mark.usefixtures("any_shell")
+def test_more_old_folders_than_one_command_holds(host, monkeypatch):
+    """The next change keeps no copies, so each folder has the right records."""
+    monkeypatch.setattr(creation, "_MAX_FOLDERS", 2)
+    make_tree(host.root / "app", dict.fromkeys(ODD_NAMES[:5]))
+    for content in ("\0first", "\0second"):
+        make_tree(host.source, {f"{name}/new/{name}": content + name for name in ODD_NAMES[:5]})
+        assert host.run(system.tree, **of(host)).ok
+        assert read_tree(host.root / "app") == read_tree(host.source)
+        assert not [change for change in host.changes if "keep the old file" in change.description]
+
+
+def test_many_names_do_not_reach_the_shell(host):
+    """They travel while the listing runs. If the folder is missing, nothing needs them."""
+    make_tree(host.source, {f"{number:0200}": "x" for number in range(100)})
+    shells = set()
+    host.before_command = lambda _: shells.add(get_open_shell(host.nr.inventory.hosts["one"])._session.pid)
+    host.change(system.tree, **of(host))
+    assert len(shells) == 1
+
+
+def test_a_source_that_is_no_regular_file_or_changes_is_refused(host):
+    """The files of /proc have more than their size says."""
+    os.mkfifo(host.source / "pipe")
+    assert "not a regular file" in host.refusal(system.tree, **of(host))
+    assert "changed while" in host.refusal(system.upload, source="/proc/version", path=f"{host.root}/version")
 
 
 @pytest.mark.usefixtures("any_shell")
@@ -163,8 +224,10 @@ def test_another_kind_of_entry_goes_only_with_delete(host, old, new):
     assert read_tree(host.root.parent / "outside") == {"y": None, "y/z": "outside"}
 
 
+@pytest.mark.usefixtures("any_shell")
 def test_a_folder_that_becomes_a_link_after_the_listing_is_refused(host):
-    make_tree(host.source, {"sub/new": "x"})
+    """The stage of the folder before it is removed."""
+    make_tree(host.source, {"first": "x", "sub/new": "x"})
     make_tree(host.root, {"app/sub": None, "outside": None})
 
     def swap(command):
@@ -214,7 +277,7 @@ def test_deletion_in_a_shared_folder_is_refused(top):
 
 
 def test_deletion_stays_on_one_file_system():
-    entries = {name: new_directory(name, mode="", owner="") for name in ("a", "a/disk", "a/disk/data", "b")}
+    entries = {name: HostEntry.of(new_directory(name, mode="", owner="")) for name in ("a", "a/disk", "a/disk/data", "b")}
     now = HostTree("/srv/app", exists=True, entries=entries, mounted={"a/disk", "a/disk/data"})
     assert plan_tree("one", WANTED, now, delete=True, owner="").surplus == ["b"]
 
@@ -294,13 +357,21 @@ def test_many_new_files_keep_each_byte_and_count_as_ours(host):
     assert [change.description for change in host.changes] == [f"write {path}" for path in contents]
 
 
-@pytest.mark.parametrize("missing", ["a", "abc"])
-def test_a_failed_set_reports_only_the_written_files_as_made(host, missing):
+@pytest.mark.parametrize(("missing", "written"), [("a", 3), ("abc", 0)])
+def test_a_failed_set_reports_only_the_written_files_as_made(host, missing, written):
+    """The folders that get many new files share a command."""
     names = ["1", "2", "3", *(f"missing/{name}" for name in missing), "sub/last"]
     (host.root / "sub").mkdir()
     report = host.run(write_files, contents={f"{host.root}/{name}": "x" for name in names})
-    assert report.stages[0].hosts[0].tasks[0].failed_changes == tuple(f"write {host.root}/{name}" for name in names[3:])
-    assert sorted(read_tree(host.root)) == ["1", "2", "3", "sub"]
+    assert report.stages[0].hosts[0].tasks[0].failed_changes == tuple(f"write {host.root}/{name}" for name in names[written:])
+    assert sorted(read_tree(host.root)) == [*names[:written], "sub"]
+
+
+def test_a_set_can_reach_one_folder_by_two_paths(host):
+    make_tree(host.root, {"usr/lib": None, "lib": "-> usr/lib"})
+    names = ["lib/a", "lib/b", "lib/c", "usr/lib/d", "usr/lib/e", "usr/lib/f"]
+    assert host.run(write_files, contents={f"{host.root}/{name}": name for name in names}).ok
+    assert read_tree(host.root / "usr/lib") == {name[-1]: name for name in names}
 
 
 def test_two_spellings_of_a_path_are_refused(host):

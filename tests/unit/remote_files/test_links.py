@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+from dataclasses import replace
 
 import pytest
 
@@ -49,6 +50,9 @@ class Place:
     def assert_refused(self, done):
         assert done.returncode == 77, done.stderr
         assert b"private" not in done.stdout
+        self.assert_untouched()
+
+    def assert_untouched(self):
         assert [(path.name, path.read_text(), path.stat().st_mode & 0o777) for path in self.kept.iterdir()] == [
             ("file", "private", 0o600)
         ]
@@ -150,6 +154,30 @@ def test_a_new_folder_that_becomes_a_link_is_refused(place):
     place.replace("mkdir", f'ln -s {place.kept} "$2"')
     place.assert_refused(place.run(file_commands.directory_command(f"{place.home}/tenant.d", mode="0777", owner="")))
     assert place.kept.stat().st_mode & 0o777 == 0o755
+
+
+@pytest.mark.parametrize("program", ["chmod", "sync", "mv"])
+@pytest.mark.parametrize("name", ["a", "b", "b/.nornir-stack.*"])
+def test_an_open_folder_or_stage_cannot_be_exchanged(place, program, name):
+    """The programs for all folders of a command reach what was opened, whatever is at its path by then."""
+    for folder in ("a", "b"):
+        (place.home / folder).mkdir()
+    exchange = f'for at in {place.home}/{name}; do /bin/mv "$at" "$at.old"; ln -s {place.kept} "$at"; done'
+    place.replace(program, f'[ -e {place.top}/done ] || {{ : >{place.top}/done; {exchange}; }}\nexec REAL "$@"')
+    entries = [NewEntry("file", f"{folder}/file", "666", b"new") for folder in ("a", "b")]
+    [create] = create_entries(str(place.home), entries, owner="", label="create")
+    place.run(create)
+    place.assert_untouched()
+    assert [path.read_text() for path in place.home.rglob("file")] == ["new", "new"]
+
+
+def test_a_new_stage_that_becomes_a_link_is_refused(place):
+    """That happens after the test for a link, which gives only the better message."""
+    place.replace("mkdir", f'ln -s {place.kept} "$4"')
+    [create] = create_entries(str(place.home), [NewEntry("file", "new", "644")], owner="", label="create")
+    script = create.argv[2].replace('|| refuse "$stage_path is a link. Remove it."', "|| :")
+    assert script != create.argv[2]
+    place.assert_refused(place.run(replace(create, argv=("sh", "-c", script, *create.argv[3:]))))
 
 
 def test_files_of_the_own_process_can_be_read(place):
