@@ -34,9 +34,14 @@ def deploy(run: Run, *, confirm: str = "") -> None:
     storage = check_hosts(run)
     for host in storage.values():
         run.warn(undeclared_osd_warnings(host))
+    require_hosts_admitted(run)
+    complete_cluster(run, storage, confirm)
+
+
+def require_hosts_admitted(run: Run) -> None:
+    """Refuse if the firewall of a cloud would keep a declared host out of the cluster."""
     addresses = {name: str(ceph.address) for name, ceph in ceph_hosts(run.inventory).items()}
     require_admitted(run, CEPH, service="Ceph", addresses=addresses)
-    complete_cluster(run, storage, confirm)
 
 
 def complete_cluster(run: Run, storage: Survey[HostStorage], confirm: str) -> None:

@@ -9,7 +9,7 @@ from nornir.core.task import Task
 from nornir_stack import Check, Node, RefusedError, Result, Run, Selector, Survey, bind, chain, format_size, hosts, sh
 from nornir_stack.tasks.ceph.cluster.members import Members, cluster_members, loss_blockers
 from nornir_stack.tasks.ceph.cluster.monitors import monitor_state
-from nornir_stack.tasks.ceph.deploy import check_disks, check_hosts, complete_cluster
+from nornir_stack.tasks.ceph.deploy import check_disks, check_hosts, complete_cluster, require_hosts_admitted
 from nornir_stack.tasks.ceph.health.problems import NO_ANSWER
 from nornir_stack.tasks.ceph.health.state import cluster_state
 from nornir_stack.tasks.ceph.osds.erase import erase_old_disk
@@ -37,6 +37,7 @@ def replace_disk(run: Run, *, osd: int, confirm: str = "") -> None:
         confirm: The token that the refusal printed. Necessary if the new disk is not empty: all its data are deleted.
     """
     storage = check_hosts(run)
+    require_hosts_admitted(run)
     asked, members = _read_members(run)
     owner = next((host for host in storage.values() if host.find(osd)), None)
     known = members.osds.get(osd)
@@ -88,6 +89,7 @@ def replace_host(run: Run, *, host: str, confirm: str = "") -> None:
         confirm: The token that the refusal printed. Necessary if a new disk is not empty: all its data are deleted.
     """
     storage = check_disks(run, confirm)
+    require_hosts_admitted(run)
     asked, members = _read_members(run)
     monitors = run.read(monitor_state, CEPH, name="monitors").require_all()
 

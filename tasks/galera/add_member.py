@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from nornir_stack import Check, Run, Survey, bind, chain, hosts, settings_of
+from nornir_stack import Check, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, open_ports_if_declared, update_members
 from nornir_stack.tasks.galera.backup import backup_before_change
@@ -20,13 +20,16 @@ from nornir_stack.tasks.galera.planning.health import stop_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.planning.stalls import UNDRAIN
-from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.setup.install import enable_service, install_packages, open_galera_ports, write_config
-from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, health_stage
+from nornir_stack.tasks.galera.steps.checks import (
+    check_replication,
+    conclude_with_members,
+    health_stage,
+    require_members_admitted,
+)
 from nornir_stack.tasks.galera.steps.stages import PlanContext, describe_archive, start_members
-from nornir_stack.tasks.system.door import require_admitted
 
 
 @chain("galera.add_member", hosts=DB | ARBITRATOR)
@@ -39,9 +42,7 @@ def add_member(run: Run, *, member: str) -> None:
     Args:
         member: Host of the member.
     """
-    addresses = {name: str(settings_of(run.inventory.hosts[name], Galera).address) for name in DB.resolve(run.inventory)}
     _check_cluster(run, member)
-    require_admitted(run, DB, service="Galera", addresses=addresses)
     _join(run, member, keeps_data=True)
 
 
@@ -118,6 +119,7 @@ def _check_cluster(run: Run, name: str) -> None:
     tls_preflight(run)
     may_join = Check(read_disk_space, partial(join_blockers, name=name), DB, timeout=EXPEL_SECONDS)
     run.stage("preflight", [], hosts(name), before=may_join)
+    require_members_admitted(run, DB)
 
 
 def _join(run: Run, name: str, *, keeps_data: bool) -> None:

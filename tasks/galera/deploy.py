@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from nornir_stack import RefusedError, Run, Survey, bind, chain, join_words
+from nornir_stack import RefusedError, Run, Survey, bind, chain, hosts, join_words
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.backups.markers import require_no_unfinished_restore
 from nornir_stack.tasks.galera.check_tls import tls_preflight
@@ -35,6 +35,7 @@ from nornir_stack.tasks.galera.steps.checks import (
     health_stage,
     is_complete,
     members_except,
+    require_members_admitted,
     require_result,
 )
 from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, observe_maintenance
@@ -89,6 +90,7 @@ def prepare_members(run: Run, lost: tuple[str, ...]) -> None:
     blockers = run.read(setup_blockers, members, name="clients", allow_missing=True)
     run.refuse([blocker for of_host in blockers.values() for blocker in of_host])
     run.refuse(blockers.describe_missing(host) for host in blockers.missing if host in survey)
+    require_members_admitted(run, members - hosts(*survey.missing))
 
     run.stage(
         "prepare",

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from nornir_stack import Check, RefusedError, Run, Selector, Stage, Survey, chain, hosts
+from nornir_stack import Check, RefusedError, Run, Selector, Stage, Survey, chain, hosts, settings_of
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint, open_ports_for_load_balancers, set_tcp_retries
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.inspection import inspect_member
@@ -18,12 +18,21 @@ from nornir_stack.tasks.galera.planning.health import (
 )
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import UNDRAIN
+from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup.accounts import check_replication_probe, write_replication_probe
+from nornir_stack.tasks.system.door import require_admitted
 
 
 def members_except(lost: Sequence[str]) -> Selector:
     """Select all members except the lost ones."""
     return DB - hosts(*lost) if lost else DB
+
+
+def require_members_admitted(run: Run, members: Selector) -> None:
+    """Refuse if the firewall of a cloud would keep one of these members away from another."""
+    inventory = run.inventory
+    addresses = {name: str(settings_of(inventory.hosts[name], Galera).address) for name in members.resolve(inventory)}
+    require_admitted(run, members, service="Galera", addresses=addresses)
 
 
 def is_complete(lost: Sequence[str] = (), *, timeout: float = AGREE_SECONDS) -> Check[Member]:

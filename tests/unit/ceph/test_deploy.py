@@ -201,8 +201,11 @@ def test_a_deployment_without_a_last_answer_fails(scripted, monkeypatch) -> None
     assert model.site.run(ceph.deploy()).exit_code == 1
 
 
-def test_the_firewall_of_a_cloud_must_admit_the_hosts(scripted: Script) -> None:
+@pytest.mark.parametrize(
+    "command", [ceph.deploy(), ceph.replace_host(host="c2"), ceph.replace_disk(osd=0)], ids=lambda chain: chain.name
+)
+def test_the_firewall_of_a_cloud_must_admit_the_hosts(scripted: Script, command: Any) -> None:
     model = CephModel(scripted, c1=FILE, c2=FILE)
     model.site.nr.inventory.hosts["c1"].groups.append(Group("controller"))
     model.site["c1"].files[CLOUD_RULES] = 'tcp dport 3300 ip saddr { 192.0.2.1/32 } accept comment "Ceph"'
-    assert "openstack.deploy_firewall" in model.site.refusal(ceph.deploy())
+    assert "openstack.deploy_firewall" in model.site.refusal(command)

@@ -9,6 +9,7 @@ from nornir.core.inventory import Group
 
 from nornir_stack.tasks.galera.add_member import add_member, replace_member
 from nornir_stack.tasks.galera.arbitrator import deploy_arbitrator
+from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.system.firewalls.cloud_rules import CLOUD_RULES
 from tests.unit.galera.model_server import GIB
@@ -134,8 +135,11 @@ def test_a_silent_member_may_have_old_data(galera: NewCluster, monkeypatch: pyte
     assert lose_answer(monkeypatch, "old data", "db2") in cluster.refuse(replace_member(member="db2"))
 
 
-def test_the_firewall_of_a_cloud_must_admit_a_new_member(galera: NewCluster) -> None:
+@pytest.mark.parametrize(
+    "command", [add_member(member="db3"), replace_member(member="db3"), deploy()], ids=lambda chain: chain.name
+)
+def test_the_firewall_of_a_cloud_must_admit_a_new_member(galera: NewCluster, command: Any) -> None:
     cluster = galera("synced A 9", "synced A 9", "empty")
     cluster.site.nr.inventory.hosts["db1"].groups.append(Group("controller"))
     cluster.site["db1"].files[CLOUD_RULES] = 'tcp dport 4444 ip saddr { 10.0.0.1/32, 10.0.0.2/32 } accept comment "Galera"'
-    assert "keeps db3 (10.0.0.3) out of Galera" in cluster.site.refusal(add_member(member="db3"))
+    assert "keeps db3 (10.0.0.3) out of Galera" in cluster.site.refusal(command)
