@@ -30,6 +30,7 @@ from nornir_stack.tasks.galera.door import (
     require_database_can_stop,
     stop_database,
 )
+from nornir_stack.tasks.maintenance.patching.upgrade_host import wait_for_boot
 from nornir_stack.tasks.maintenance.service_state import (
     GROUPS,
     STATE_FILE,
@@ -40,7 +41,16 @@ from nornir_stack.tasks.maintenance.service_state import (
     read_service_state,
     service_state,
 )
-from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, INSTANCES, redundant_machines
+from nornir_stack.tasks.maintenance.stopped_instances import (
+    InstancesByNode,
+    find_running_instances,
+    list_instance_hosts,
+    read_stopped_instances,
+    shut_down_instances,
+    start_stopped_instances,
+    without_instances,
+)
+from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_HOSTS, INSTANCES, redundant_machines
 from nornir_stack.tasks.system.door import RUN_AFTER_ANSWER, one_uptime_check, shutdown_seconds
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 
@@ -52,27 +62,50 @@ _LIST_VMS = ASK_LIBVIRT + "if command -v virsh >/dev/null; then ask_libvirt list
 def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
     """Stop all services in a safe order, for a power cut.
 
-    The order is: OpenStack, web servers, RabbitMQ, database members, load balancers. The member that takes the writes stops last.
-    Each host saves which services ran, and maintenance.startup starts exactly these. An interrupted run continues when it is run
-    again. Instances of the cloud are not shut down, so they end with their compute node.
+    The order is: instances, OpenStack, web servers, RabbitMQ, database members, load balancers. The member that takes the writes stops
+    last. Each host saves which instances and services ran, and maintenance.startup starts exactly these. An interrupted run continues
+    when it is run again. If Nova does not answer, the chain warns and stops the rest.
 
     Args:
         off: Also switch the hosts off, hypervisors last. The host on which this command runs stays on.
         lost: Hosts that are already off.
     """
-    remaining = shell_hosts - hosts(*lost)
-    remaining.resolve(run.inventory)  # an unknown host in `lost` is a usage error
+    hosts(*lost).resolve(run.inventory)  # an unknown host in `lost` is a usage error
 
     run.refuse(partial_stop_blockers(run))
     services = run.read(service_state, shell_hosts, name="check hosts", allow_missing=True)
+    stopped = list_instance_hosts(run.inventory, read_stopped_instances(run, services))  # by an interrupted run
+    lost = [*lost, *(host for host in stopped if host in services.unreachable and host not in lost)]
     check_reachable(services, lost=lost, off=off)
     run.explain(describe_running(services))
     require_database_can_stop(run, lost=lost)
 
-    stop_services(run, remaining, database=True, lost=lost)
+    remaining = _stop_from_the_top(run, find_running_instances(run, services), lost)
     if off:
         run.stage("power off", [power_off], remaining - HYPERVISORS)
         run.stage("power off hypervisors", [wait_for_vms, power_off], remaining & HYPERVISORS)
+
+
+def _stop_from_the_top(run: Run, instances: InstancesByNode, lost: Sequence[str]) -> Selector:
+    """Stop the services in the instances, the instances, and then the other services. Return the hosts that are still on."""
+    members = (DB - hosts(*lost)).resolve(run.inventory)
+    instance_hosts = list_instance_hosts(run.inventory, instances)
+    is_database_inside = bool(members) and set(members) <= set(instance_hosts)
+    if not is_database_inside:  # a member must stop with its cluster
+        instances = without_instances(instances, members)
+        instance_hosts = list_instance_hosts(run.inventory, instances)
+    if instance_hosts:
+        run.include(_stop_inside(names=instance_hosts, database=is_database_inside, lost=lost))
+    shut_down_instances(run, instances)
+    remaining = shell_hosts - hosts(*lost, *instance_hosts)
+    stop_services(run, remaining, database=not is_database_inside, lost=lost)
+    return remaining
+
+
+@chain("in instances", hosts=hosts())
+def _stop_inside(run: Run, *, names: Sequence[str], database: bool, lost: Sequence[str]) -> None:
+    """Stop the services of the instances that are hosts of the inventory."""
+    stop_services(run, hosts(*names) - hosts(*lost), database=database, lost=lost)
 
 
 def partial_stop_blockers(run: Run) -> list[str]:
@@ -94,20 +127,42 @@ def stop_services(run: Run, where: Selector, *, database: bool, lost: Sequence[s
 
 @chain("maintenance.startup", hosts=shell_hosts)
 def startup(run: Run) -> None:
-    """Start all services that maintenance.shutdown stopped, the database cluster first.
+    """Start all that maintenance.shutdown stopped: the database cluster first, and the instances last.
 
     The cluster starts from its most advanced member (galera.recover). After an unplanned power cut the hosts have no list of
     stopped services. Then only the database is recovered. Run maintenance.check_health to find other problems.
     """
     services = run.read(service_state, shell_hosts, name="start", allow_missing=True)
     # An instance cannot be switched on before its cloud runs.
-    instances = [host for host in (INSTANCES - DB).resolve(run.inventory) if host in services.unreachable]
-    run.refuse(startup_blockers(services, instances))
-    run.warn([f"{host} does not answer. When this instance runs, run maintenance.startup again." for host in instances])
-    start_services(run, services)
+    stopped = read_stopped_instances(run, services)
+    instance_hosts = list_instance_hosts(run.inventory, stopped)
+    silent = [host for host in (INSTANCES - DB - hosts(*instance_hosts)).resolve(run.inventory) if host in services.unreachable]
+    run.refuse(startup_blockers(services, [*silent, *instance_hosts]))
+    run.warn([f"{host} does not answer. When this instance runs, run maintenance.startup again." for host in silent])
+    start_services(run, {host: state for host, state in services.items() if host not in instance_hosts})
+    if stopped:
+        run.include(_start_instances(instances=stopped))
 
 
-def start_services(run: Run, services: Survey[ServiceState]) -> None:
+@chain("instances", hosts=hosts())
+def _start_instances(run: Run, *, instances: InstancesByNode) -> None:
+    """Start the instances, and then the services of those that are hosts of the inventory."""
+    if left_out := run.left_out(CLOUD):
+        run.warn(
+            [f"The instances stay off, because the run leaves out {join_words(left_out)}. Run maintenance.startup with it."]
+        )
+        return
+    if run.dry_run:
+        count = sum(len(of_node) for of_node in instances.values())
+        run.warn([f"Instances that would start when the cloud runs: {count}. Run maintenance.startup."])
+        return
+    start_stopped_instances(run, instances)
+    if names := list_instance_hosts(run.inventory, instances):
+        run.stage("wait for hosts", [wait_for_boot], hosts(*names))
+        start_services(run, run.read(service_state, hosts(*names), name="start").require_all())
+
+
+def start_services(run: Run, services: Mapping[str, ServiceState]) -> None:
     """Start what `stop_services` has stopped on these hosts."""
     members = [host for host, state in services.items() if state.is_member]
     stopped_hosts = [host for host, state in services.items() if any(state.stopped.values())]

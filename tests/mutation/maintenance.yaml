@@ -109,6 +109,10 @@ dangerous:
       - tests/unit/maintenance/test_power_guards.py
       - tests/unit/maintenance/test_power.py
       - tests/unit/maintenance/test_outage.py
+      - tests/unit/maintenance/test_stopped_instances.py
+  tasks/maintenance/stopped_instances.py:
+    danger: Stops instances, and remembers them.
+    tests: [tests/unit/maintenance/test_stopped_instances.py]
   tasks/galera/steps/shutdown.py:
     danger: Stops the database cluster.
     tests:

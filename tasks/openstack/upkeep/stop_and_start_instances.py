@@ -35,16 +35,21 @@ class NodePlan:
     Attributes:
         nodes: The compute nodes.
         enabled: Those of them that get new instances.
-        instances: The running instances that must stop: ID to name.
+        instances_by_node: The running instances that must stop: ID to name.
         obstacles: Why they cannot migrate.
         blockers: Why they cannot stop now.
     """
 
     nodes: Sequence[str] = ()
     enabled: Sequence[str] = ()
-    instances: Mapping[str, str] = field(default_factory=dict)
+    instances_by_node: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     obstacles: Sequence[str] = ()
     blockers: Sequence[str] = ()
+
+    @property
+    def instances(self) -> dict[str, str]:
+        """Those of all nodes: ID to name."""
+        return {number: name for of_node in self.instances_by_node.values() for number, name in of_node.items()}
 
 
 def plan_nodes(run: Run, names: Sequence[str], *, may_migrate: bool) -> NodePlan:
@@ -59,29 +64,43 @@ def plan_nodes(run: Run, names: Sequence[str], *, may_migrate: bool) -> NodePlan
     return NodePlan(
         nodes=[node.host for node in nodes],
         enabled=[node.host for node in nodes if node.enabled],
-        instances={
-            instance.id: instance.name for node in stopping for instance in node.instances if instance.status == "ACTIVE"
-        },
+        instances_by_node={node.host: _running_instances(node) for node in stopping},
         obstacles=obstacles,
         blockers=instance_blockers(stopping),
     )
 
 
-def empty_nodes(run: Run, *, drain: Sequence[str] = (), disable: Sequence[str] = (), stop: Collection[str] = ()) -> None:
-    """Migrate the instances of the nodes `drain`, keep new ones away from the nodes `disable`, and `stop` instances by their IDs."""
+def _running_instances(node: ComputeNode) -> dict[str, str]:
+    return {instance.id: instance.name for instance in node.instances if instance.status == "ACTIVE"}
+
+
+def empty_nodes(
+    run: Run,
+    *,
+    drain: Sequence[str] = (),
+    disable: Sequence[str] = (),
+    stop: Collection[str] = (),
+    undo: str = "maintenance.resume",
+) -> None:
+    """Migrate the instances of the nodes `drain`, keep new ones away from the nodes `disable`, and `stop` instances by their IDs.
+
+    `undo` is the chain that starts them again.
+    """
     for name in drain:
         run.include(drain_node(node=name))
     if disable:
         run.stage("disable", [bind(disable_node, node=name) for name in disable], CLOUD)
     if stop:
-        run.stage("stop instances", [bind(stop_instances, ids=stop)], CLOUD)
+        run.stage("stop instances", [bind(stop_instances, ids=stop, undo=undo)], CLOUD)
 
 
-def refill_nodes(run: Run, names: Sequence[str], *, enable: Sequence[str], start: Collection[str]) -> None:
-    """Wait for these compute nodes, `enable` some, and `start` instances by their IDs."""
+def refill_nodes(
+    run: Run, names: Sequence[str], *, enable: Sequence[str], start: Collection[str], again: str = "maintenance.resume"
+) -> None:
+    """Wait for these compute nodes, `enable` some, and `start` instances by their IDs. `again` is the chain that continues."""
     if names:
         timeout = boot_seconds(run.inventory, [*names, *CONTROLLER.resolve(run.inventory)], _RETURN_SECONDS)
-        is_up = Check(list_compute_nodes, partial(compute_problems, names=names), CLOUD, timeout=timeout)
+        is_up = Check(list_compute_nodes, partial(compute_problems, names=names, again=again), CLOUD, timeout=timeout)
         run.stage("wait for the cloud", [], CLOUD, after=is_up)
     if enable:
         run.stage("enable", [bind(enable_node, node=name) for name in enable], CLOUD)
@@ -103,7 +122,7 @@ def read_reboot_blockers(run: Run, names: Sequence[str]) -> tuple[dict[str, str]
     return {name: _reboot_blocker(cloud, name) for name in names}, []
 
 
-def stop_instances(task: Task, *, ids: Collection[str]) -> None:
+def stop_instances(task: Task, *, ids: Collection[str], undo: str) -> None:
     """Shut down these instances, and wait until they are off.
 
     Raises:
@@ -118,8 +137,8 @@ def stop_instances(task: Task, *, ids: Collection[str]) -> None:
     if running := [instance for instance in _wait_until_settled(node, ids) if instance.status != "SHUTOFF"]:
         raise RefusedError(
             f"These instances did not stop: {join_names(running)}. `openstack server event list NAME` shows why."
-            " Run maintenance.resume to start the others again.",
-            run="maintenance.resume",
+            f" Run {undo} to start the others again.",
+            run=undo,
         )
 
 
@@ -178,12 +197,12 @@ def _select(cloud: ComputeNodes, ids: Collection[str]) -> list[NodeInstance]:
     return instances
 
 
-def compute_problems(clouds: Survey[ComputeNodes], *, names: Collection[str]) -> list[str]:
+def compute_problems(clouds: Survey[ComputeNodes], *, names: Collection[str], again: str = "maintenance.resume") -> list[str]:
     """Check that Nova, Placement and Neutron answer, and that these compute nodes are up."""
     problems = clouds.missing_problems()
     for cloud in clouds.values():
         down = [compute_node.host for compute_node in cloud.nodes if compute_node.host in names and not compute_node.up]
-        problems += [f"{host}: nova-compute is down. Read its log, then run maintenance.resume." for host in down]
+        problems += [f"{host}: nova-compute is down. Read its log, then run {again}." for host in down]
     return problems
 
 
