@@ -95,7 +95,9 @@ def deploy_three(boot: Callable[..., Lab], folder: Path, *others: str) -> Cloud:
     measured(f"the deployment on three {'saved' if is_loaded else 'empty'} machines: {report.duration:.0f} s")
     wait_for_redundancy(cloud)
     wait_for_answer(cloud.address(HELLO), "hostname", "hello")
-    saved_labs.save(cloud.lab)
+    if not is_loaded:
+        saved_labs.save(cloud.lab)
+        wait_for_redundancy(cloud)  # the hosts have paused, so their connections have timed out
     return cloud
 
 
