@@ -32,6 +32,7 @@ _ACL_HEADERS = {
     "HTTP_X_REMOVE_CONTAINER_READ",
     "HTTP_X_REMOVE_CONTAINER_WRITE",
 }
+_ARCHIVES = {"x-versions-location", "x-history-location"}  # Swift's older kinds of versioning copy the manifest there
 _PRIVATE = "."  # s3api's ACL that matches no user
 
 
@@ -116,36 +117,46 @@ def filter_factory(_global_options: object, **_options: str) -> Callable[[Applic
 
         def respond(environment: dict[str, Any], start_response: Callable[..., object]) -> Iterable[bytes]:
             old = _find_old_object(Request(application, dict(environment)), environment.get(EXCHANGE))
-            return forward(environment, start_response) if old is None else replace(old, environment, start_response)
+            if old is None:
+                return _forward(application, environment, start_response)
+            return replace(old, environment, start_response)
 
         def replace(old: OldObject, environment: dict[str, Any], start_response: Callable[..., object]) -> Iterator[bytes]:
-            body = forward(environment, start_response)
+            answer = Answer("", {})
+
+            def start(status: str, *rest: object) -> object:
+                answer.status = status
+                return start_response(status, *rest)
+
+            body = _forward(application, environment, start)
             try:
                 yield from body
             finally:
                 if hasattr(body, "close"):
                     body.close()
-                # The client would not wait for 10,000 deletions. In the proxy, this is a thread of eventlet.
-                threading.Thread(target=clean, args=(old,), daemon=True).start()
+                if answer.is_success:  # a failed write may have reached one disk, while the others still have the old object
+                    # The client would not wait for 10,000 deletions. In the proxy, this is a thread of eventlet.
+                    threading.Thread(target=clean, args=(old,), daemon=True).start()
 
         def clean(old: OldObject) -> None:
             with cleaning, suppress(_StoppedError):
-                if _is_gone(old):
+                if _is_gone(old) and not _is_version(old) and not _is_open(old):
                     _delete_parts(old)
-
-        def forward(environment: dict[str, Any], start_response: Callable[..., object]) -> Iterable[bytes]:
-            try:
-                answer = _repair(Request(application, environment), environment.get(EXCHANGE))
-            except _StoppedError as stop:
-                answer = stop.answer
-            if answer is None:
-                return application(environment, start_response)
-            start_response(answer.status, list({**answer.headers, "content-length": str(len(answer.body))}.items()))
-            return [answer.body]
 
         return respond
 
     return wrap
+
+
+def _forward(application: Application, environment: dict[str, Any], start_response: Callable[..., object]) -> Iterable[bytes]:
+    try:
+        answer = _repair(Request(application, environment), environment.get(EXCHANGE))
+    except _StoppedError as stop:
+        answer = stop.answer
+    if answer is None:
+        return application(environment, start_response)
+    start_response(answer.status, list({**answer.headers, "content-length": str(len(answer.body))}.items()))
+    return [answer.body]
 
 
 def _repair(request: Request, client: Exchange | None) -> Answer | None:
@@ -190,7 +201,7 @@ def _find_old_object(request: Request, client: Exchange | None) -> OldObject | N
     if not (is_deletion or request.method == "PUT"):
         return None
     query = {"symlink": "get"}
-    if "version-id" in request.query:
+    if is_deletion and "version-id" in request.query:  # that of a PUT selects the source
         query["version-id"] = request.query["version-id"]
     with suppress(_StoppedError):  # a client may have the right to write, but not to read
         head = request.ask("HEAD", f"{request.container}/{request.key}", query)
@@ -207,18 +218,33 @@ def _upload_of(head: Answer) -> str:
 
 
 def _is_gone(old: OldObject) -> bool:
-    """Tell whether Swift has something newer in the place of an object, and has not made a version of it."""
+    """Tell whether Swift has something newer in the place of an object."""
     request = old.request
-    path = f"{request.container}/{request.key}"
-    head = request.ask("HEAD", path, old.query, HTTP_X_NEWEST="true")
+    head = request.ask("HEAD", f"{request.container}/{request.key}", old.query, HTTP_X_NEWEST="true")
     # A 404 without a time does not prove a deletion: the servers with the object may be down.
     if float(head.headers.get("x-backend-timestamp", "0").partition("_")[0]) <= float(old.timestamp):
         return False
-    if _upload_of(head) == old.upload:
-        return False
-    if "x-versions-enabled" not in request.ask("HEAD", request.container, HTTP_X_NEWEST="true").headers:
+    return _upload_of(head) != old.upload
+
+
+def _is_version(old: OldObject) -> bool:
+    """Tell whether Swift may have made a version of an object."""
+    request = old.request
+    bucket = request.ask("HEAD", request.container, HTTP_X_NEWEST="true")
+    if bucket.is_missing or _ARCHIVES & set(bucket.headers):
         return True
-    return request.ask("HEAD", path, {"symlink": "get", "version-id": old.timestamp}, HTTP_X_NEWEST="true").is_missing
+    if "x-versions-enabled" not in bucket.headers:
+        return False
+    if bucket.headers["x-versions-enabled"].lower() == "true" and "version-id" not in old.query:
+        return True  # its ID may differ from the time that we have read, because each change of metadata sets a new one
+    query = {"symlink": "get", "version-id": old.timestamp}
+    return request.ask("HEAD", f"{request.container}/{request.key}", query, HTTP_X_NEWEST="true").is_success
+
+
+def _is_open(old: OldObject) -> bool:
+    """Tell whether the upload of an object still has its marker. Its client can then complete it again."""
+    request = old.request
+    return request.ask("HEAD", f"{request.container}{_PARTS}/{request.key}/{old.upload}", HTTP_X_NEWEST="true").is_success
 
 
 def _delete_parts(old: OldObject) -> None:
@@ -233,7 +259,8 @@ def _delete_parts(old: OldObject) -> None:
 
 
 def _keeps_versions(request: Request) -> bool:
-    return request.ask("HEAD", request.container).headers.get("x-versions-enabled", "").lower() == "true"
+    bucket = request.ask("HEAD", request.container).headers
+    return bucket.get("x-versions-enabled", "").lower() == "true" or "x-history-location" in bucket
 
 
 def _refusal(client: Exchange, message: str, *error: str) -> _StoppedError:

@@ -83,9 +83,16 @@ def test_a_range_lies_in_its_source(last, outcome):
     assert Swift(200, {"Content-Length": "5"}, 201).get("PUT uploadId=u", "PUT b+segments/k/u/1", copy) == outcome
 
 
-@pytest.mark.parametrize(("enabled", "sent"), [("True", "DELETE b/k"), ("False", "DELETE b/k?multipart-manifest=delete")])
-def test_an_old_version_keeps_its_parts(enabled, sent):
-    swift = Swift({"X-Versions-Enabled": enabled}, 204)
+@pytest.mark.parametrize(
+    ("bucket", "sent"),
+    [
+        ({"X-Versions-Enabled": "True"}, "DELETE b/k"),
+        ({"X-History-Location": "old"}, "DELETE b/k"),
+        ({"X-Versions-Enabled": "False"}, "DELETE b/k?multipart-manifest=delete"),
+    ],
+)
+def test_an_old_version_keeps_its_parts(bucket, sent):
+    swift = Swift(bucket, 204)
     swift.get("DELETE", "DELETE b/k?multipart-manifest=delete")
     assert swift.requests[-1] == sent
 
@@ -172,7 +179,12 @@ def test_swifts_own_requests_pass():
         (OLD, [NEWER, {}], True),
         (OLD, [NEWER | OLD | {"X-Static-Large-Object": ""}, {}], True),  # a copy onto itself
         (OLD, [NEWER, {"X-Versions-Enabled": "False"}, 404], True),
-        (OLD, [NEWER, {"X-Versions-Enabled": "True"}, 200], False),
+        (OLD, [NEWER, {"X-Versions-Enabled": "False"}, 200], False),
+        (OLD, [NEWER, {"X-Versions-Enabled": "True"}, 404], False),
+        (OLD, [NEWER, {"X-Versions-Location": "old"}], False),
+        (OLD, [NEWER, {"X-History-Location": "old"}], False),
+        (OLD, [NEWER, 404], False),
+        (OLD, [NEWER, {}, 200], False),  # the upload is still open
         (OLD, [NEWER | OLD, {}], False),
         (OLD, [404, {}], False),
         (OLD, [503, {}], False),
@@ -180,7 +192,26 @@ def test_swifts_own_requests_pass():
     ],
 )
 def test_parts_are_deleted_only_when_their_object_is_gone(old, afterwards, is_deleted):
-    swift = Swift(201, *afterwards, PARTS, old=old)
+    swift = Swift(201, *afterwards, 404, PARTS, old=old)
     assert swift.get("PUT", "PUT b/k") == 201
     deletions = [request for request in swift.requests if request.startswith("DELETE")]
     assert deletions == (["DELETE b+segments/k/u/1"] if is_deleted else [])
+
+
+def test_a_failed_request_deletes_no_parts():
+    """The new object may be on one disk alone."""
+    swift = Swift(503, NEWER, {}, 404, PARTS, old=OLD)
+    assert (swift.get("PUT", "PUT b/k"), swift.requests) == (503, ["PUT b/k"])
+
+
+def test_the_version_of_a_copy_is_that_of_its_source():
+    swift = Swift(201, old=OLD)
+    swift.get("PUT", "PUT b/k?version-id=5", {"HTTP_X_COPY_FROM": "/other/k"})
+    assert swift.requests[1] == "HEAD b/k?symlink=get"
+
+
+def test_a_deleted_version_loses_its_parts():
+    enabled = {"X-Versions-Enabled": "True"}
+    swift = Swift([version(2, latest=True)], 204, NEWER, enabled, 404, 404, PARTS, old=OLD)
+    swift.get("DELETE versionId=1", "DELETE b/k?multipart-manifest=delete&version-id=1")
+    assert swift.requests[-1] == "DELETE b+segments/k/u/1"
