@@ -89,6 +89,8 @@ def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
 def _stop_from_the_top(run: Run, instances: InstancesByNode, lost: Sequence[str]) -> Selector:
     """Stop the services in the instances, the instances, and then the other services. Return the hosts that are still on."""
     members = (DB - hosts(*lost)).resolve(run.inventory)
+    this_machine = [name for name, host in run.inventory.hosts.items() if host.get("connection") == "local"]
+    instances = without_instances(instances, this_machine)  # its stop would end this run before the database stops
     instance_hosts = list_instance_hosts(run.inventory, instances)
     is_database_inside = bool(members) and set(members) <= set(instance_hosts)
     if not is_database_inside:  # a member must stop with its cluster

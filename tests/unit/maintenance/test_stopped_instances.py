@@ -69,6 +69,13 @@ def test_a_stopped_instance_is_not_switched_off(cloud):
     assert "hv1: switch off" in cloud.steps
 
 
+def test_the_instance_that_runs_the_command_stays_on(cloud):
+    cloud.site.nr.inventory.hosts["web"].data["connection"] = "local"
+    assert reasons(cloud.site.run(shutdown())) == ""
+    assert cloud.instances["1"].status == "ACTIVE"
+    cloud.assert_order("web: systemctl stop -- apache2.service", *STOP_DATABASE)
+
+
 def test_an_instance_that_does_not_stop_ends_the_shutdown(cloud):
     cloud.stuck = {"SHUTOFF"}
     assert "Run maintenance.startup to start the others" in reasons(cloud.site.run(shutdown(off=True)))
