@@ -14,12 +14,18 @@ ldap.set_option(ldap.OPT_NETWORK_TIMEOUT, 10)
 ldap.set_option(ldap.OPT_TIMEOUT, 10)
 
 
-def find(condition):
-    number = link.search_ext(given["tree"], ldap.SCOPE_SUBTREE, f"(&{given['filter']}{condition})", ["1.1"], sizelimit=1)
-    kind, rows = link.result(number, all=0, timeout=10)
-    if kind != ldap.RES_SEARCH_ENTRY:
-        raise ldap.NO_RESULTS_RETURNED({"desc": "No entry"})
-    return rows[0][0]
+def normalize(dn):
+    return dn.lower().replace(" ", "")
+
+
+def find(condition, other_than=""):
+    number = link.search_ext(given["tree"], ldap.SCOPE_SUBTREE, f"(&{given['filter']}{condition})", ["1.1"], sizelimit=2)
+    while True:
+        kind, rows = link.result(number, all=0, timeout=10)
+        if kind != ldap.RES_SEARCH_ENTRY:
+            raise ldap.NO_RESULTS_RETURNED({"desc": "No entry"})
+        if normalize(rows[0][0]) != normalize(other_than):
+            return rows[0][0]
 
 
 try:
@@ -31,13 +37,15 @@ try:
     link.simple_bind_s(given["user"], given["password"])
     step = "list"
     find("")
+    person = ldap.filter.filter_format("(%s=%s)", [given["name_attribute"], given["test_user"]]) if given["test_user"] else ""
     can_filter = False
     if given["enabled_filter"]:
         with contextlib.suppress(ldap.NO_RESULTS_RETURNED):
-            can_filter = bool(find(given["enabled_filter"]))
-    if given["test_user"]:
+            # The account of Keystone proves nothing: it may have the right to search the attribute only in its own entry.
+            can_filter = bool(find(person + given["enabled_filter"], other_than=given["user"]))
+    if person:
         step = "find"
-        dn = find(ldap.filter.filter_format("(%s=%s)", [given["name_attribute"], given["test_user"]]))
+        dn = find(person)
         step = "log in"
         link.simple_bind_s(dn, given["test_password"])
     print("filters" if can_filter else "")
