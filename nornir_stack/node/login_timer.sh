@@ -21,7 +21,6 @@ END
     chmod 0644 "$unit"
     mkdir -p "${link%/*}"
     ln -s "$unit" "$link"
-    sync -- "$folder/waiting" "$folder/finish" "$folder" "${folder%/*}" "$unit" "${unit%/*}" "${link%/*}"
 }
 
 case $1 in
@@ -33,6 +32,9 @@ start)
     else
         folder=$(mktemp -d)
     fi
+    # A unit without a timer would stay until a boot, and then undo all later changes.
+    trap 'rm -rf -- "$link" "$unit" "$folder"' EXIT
+    trap 'exit 143' TERM INT HUP
     # Only a boot still finds `waiting`. After a failure the unit goes too: a later boot must not undo what the operator has repaired.
     cat >"$folder/finish" <<END
 folder=\${0%/*} status=0
@@ -51,6 +53,9 @@ END
         while [ -e "$1/waiting" ] && [ "$left" -gt 0 ]; do sleep 1; left=$((left - 1)); done
         mv "$1/waiting" "$1/running" && sh "$1/finish"
     ' sh "$folder" "$2" </dev/null >/dev/null 2>&1 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&- &
+    # After the start of the timer, since a slow disk can make the run kill this script here.
+    [ -z "$unit" ] || sync -- "$folder/waiting" "$folder/finish" "$folder" "${folder%/*}" "$unit" "${unit%/*}" "${link%/*}"
+    trap - EXIT
     echo "$folder"
     ;;
 confirm)

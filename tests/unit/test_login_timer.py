@@ -76,3 +76,22 @@ def test_a_host_without_units_has_only_the_timer(shell):
     assert list_leftovers(shell) == []
     assert send(shell, "undo", folder) == 0
     assert (shell.folder / "keys").read_text() == "old\n"
+
+
+def test_a_failed_start_leaves_nothing_for_a_boot(tmp_path):
+    """No timer would remove the unit. Months later, a boot would bring back the keys of that day."""
+    shell = Shell(tmp_path, "setsid")
+    shell.write({"units/other.service": "", "units/multi-user.target.wants/other.service": ""})
+    script = 'echo : | sh -c "sync() { return 1; }; $1" sh start 60 $PWD/state $PWD/units'
+    assert shell.run(script, _TIMER).returncode == 1
+    assert list_leftovers(shell) == []
+
+
+def test_a_start_that_is_killed_on_a_slow_disk_has_its_timer(tmp_path):
+    """The timer removes the unit, so that it does not wait for a boot."""
+    shell = Shell(tmp_path)
+    shell.write({"units/other.service": ""})
+    start = 'echo : | sh -c "sync() { kill -9 \\$\\$; }; $1" sh start 0 $PWD/state $PWD/units'
+    wait = 'for _ in $(seq 100); do [ -n "$(ls state)" ] || break; sleep 0.05; done'
+    shell.run(f"{start}; {wait}", _TIMER)
+    assert list_leftovers(shell) == []
