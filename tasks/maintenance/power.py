@@ -8,6 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import (
     Node,
+    OpenStackClient,
     RefusedError,
     Result,
     Run,
@@ -58,7 +59,7 @@ HYPERVISORS = role("hypervisor")
 _LIST_VMS = ASK_LIBVIRT + "if command -v virsh >/dev/null; then ask_libvirt list --name; fi"
 
 
-@chain("maintenance.shutdown", hosts=shell_hosts | DATABASE_SHUTDOWN_HOSTS)
+@chain("maintenance.shutdown", hosts=shell_hosts | DATABASE_SHUTDOWN_HOSTS, needs=[OpenStackClient])
 def shutdown(run: Run, *, off: bool = False, lost: Sequence[str] = ()) -> None:
     """Stop all services in a safe order, for a power cut.
 
@@ -127,7 +128,7 @@ def stop_services(run: Run, where: Selector, *, database: bool, lost: Sequence[s
     run.stage("stop balancer", [bind(stop_group, group="balancer")], where)
 
 
-@chain("maintenance.startup", hosts=shell_hosts)
+@chain("maintenance.startup", hosts=shell_hosts, needs=[OpenStackClient])
 def startup(run: Run) -> None:
     """Start all that maintenance.shutdown stopped: the database cluster first, and the instances last.
 
