@@ -19,6 +19,7 @@ UNDO_SECONDS = 60
 UNIT_FOLDER = "/etc/systemd/system"
 _SEND_TIMEOUT = 20.0
 _TIMER = read_script("login_timer.sh")
+_EDITS = read_script("login_edits.sh")
 _RELOAD_SSHD = read_script("reload_sshd.sh")
 _SSHD_SETTINGS = re.compile(r"/+etc/ssh/sshd_config(\.d/[^/]+)?")
 _SUDOERS = re.compile(r"/+etc/sudoers(\.d/[^/]+)?")
@@ -46,16 +47,17 @@ def checked_by_login(node: BaseNode, *paths: str) -> Iterator[None]:
         return
     names = shorten_list(paths)
     has_sshd_settings = any(_SSHD_SETTINGS.fullmatch(posixpath.normpath(path)) for path in paths)
-    restore = []
-    for path in sorted(paths):  # a folder before its files
-        restore += _restore_commands(node, path)
+    ordered = sorted(paths)  # a folder before its files
+    restore = _restore_script(node, ordered)
     if has_sshd_settings:
-        restore.append(sh(_RELOAD_SSHD))
+        restore += steps_script([sh(_RELOAD_SSHD)])
     timers: list[str] = []
     note_undone = partial(node.gate.note_undone, paths, since=len(node.gate.changes))
     try:
-        with node.gate.before_first_change(lambda: timers.append(_start_timer(node, restore, names))):
+        with node.gate.before_first_change(lambda: timers.append(_start_timer(node, restore, ordered))):
             yield
+        for folder in timers:
+            _send(node, "note", folder)  # if it fails, a boot goes by the times of the files
         if timers and has_sshd_settings:
             _reload_sshd(node, names)
     except Exception:
@@ -113,6 +115,15 @@ def _logs_in(node: BaseNode) -> bool:
     return not node.dry_run and node.host.get("connection") != "local"
 
 
+def _restore_script(node: BaseNode, paths: Sequence[str]) -> str:
+    """Return the script that restores the paths, except those that login_edits.sh has marked."""
+    script = ""
+    for number, path in enumerate(paths):
+        steps = steps_script(_restore_commands(node, path))
+        script += f'if [ ! -e "${{0%/*}}/edited.{number}" ]; then\n{steps}fi\n'
+    return script
+
+
 def _restore_commands(node: BaseNode, path: str) -> list[Command]:
     old = node.host_files.target_state(path)
     if old is None:
@@ -130,10 +141,10 @@ def _restore_commands(node: BaseNode, path: str) -> list[Command]:
     return [file_commands.write_command(old.path, old.content, mode=old.mode, owner=owner), *link]
 
 
-def _start_timer(node: BaseNode, restore: Sequence[Command], names: str) -> str:
-    """Give the host the commands that restore the files. Return their folder."""
-    words = ("start", str(UNDO_SECONDS), HOST_FOLDER, UNIT_FOLDER)
-    start = sh(_TIMER, *words, stdin=steps_script(restore), label=f"start the timer that restores {names}")
+def _start_timer(node: BaseNode, restore: str, paths: Sequence[str]) -> str:
+    """Give the host the script that restores the paths. Return its folder."""
+    words = ("start", str(UNDO_SECONDS), HOST_FOLDER, UNIT_FOLDER, _EDITS, *paths)
+    start = sh(_TIMER, *words, stdin=restore, label=f"start the timer that restores {shorten_list(paths)}")
     return node.connection.run(start, timeout=_SEND_TIMEOUT).check().text
 
 

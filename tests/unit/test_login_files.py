@@ -70,7 +70,7 @@ def test_sshd_reads_its_settings_before_the_login(site):
     answer_logins(site)
     assert site.run(write(SSHD)).ok
     labels = [command.line.split()[0] for command in site["db1"].sent]
-    assert labels[labels.index("start") :] == ["start", "write", "reload", "true", "confirm"]
+    assert labels[labels.index("start") :] == ["start", "write", "note", "reload", "true", "confirm"]
     assert "reload-or-restart" in site["db1"].commands("start the timer")[0].stdin
 
 

@@ -84,7 +84,7 @@ def answer_logins(site: Site, *, login: int = 0, verdict: int = 0) -> None:
 
 
 def list_verdicts(site: Site) -> list[str]:
-    return [command.argv[4] for command in site["db1"].commands(_TIMER)]
+    return [command.argv[4] for command in site["db1"].commands(_TIMER) if command.argv[4] != "note"]
 
 
 @pytest.mark.parametrize(
