@@ -31,7 +31,7 @@ from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
-from nornir_stack.tasks.galera.setup.accounts import reset_passwords
+from nornir_stack.tasks.galera.setup.accounts import list_reset_blockers, reset_passwords, try_reset_passwords
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.install import (
     check_secrets,
@@ -124,7 +124,7 @@ def restore_cluster(
         return None
 
     members = member_survey(survey)
-    _check_passwords(run, plan, request, serves_clients=serves_clients)
+    _check_passwords(run, plan, members, request, serves_clients=serves_clients)
     for stage in lost_member_stages(lost):
         run.include(stage)
     if plan.backup_first:
@@ -146,6 +146,7 @@ def restore_cluster(
     run.include(enable_restored_events(plan.backup, marker, lost))
     run.stage("end of the replacement", [forget_restore], members_except(lost))
     _protect_cluster(run, plan, folder=folder, storage_host=storage_host)
+    _require_passwords(run, plan)
     try:
         if serves_clients:
             run.include(check_clients(plan.member))
@@ -154,9 +155,16 @@ def restore_cluster(
     return marker
 
 
-def _check_passwords(run: Run, plan: RestorePlan, request: RestoreRequest, *, serves_clients: bool) -> None:
+def _check_passwords(
+    run: Run, plan: RestorePlan, members: Survey[Member], request: RestoreRequest, *, serves_clients: bool
+) -> None:
     """Refuse while the members still run, if the restored passwords could not be replaced."""
     run.stage("secrets", [check_secrets], hosts(plan.member))
+    serving = [host for host, member in members.items() if member.primary]
+    if serving and plan.phase != "placed":
+        # A damaged server may not answer, and it needs the restore most.
+        answers = run.read(list_reset_blockers, hosts(*serving), name="rules for passwords", allow_missing=True)
+        run.refuse(next(filter(None, answers.values()), ()))
     if serves_clients and not plan.phase:
         check_age_of_secret(run, plan.backup, request.until)
 
@@ -207,7 +215,13 @@ def _start_cluster(run: Run, plan: RestorePlan, members: Survey[Member], lost: t
 
 def _reset_passwords(run: Run, plan: RestorePlan) -> None:
     if not run.dry_run:  # it has no restored data to look at
-        run.stage("passwords", [reset_passwords], hosts(plan.member))
+        run.stage("passwords", [try_reset_passwords], hosts(plan.member))
+
+
+def _require_passwords(run: Run, plan: RestorePlan) -> None:
+    """Refuse if an old password has stayed. The cluster is already whole and has a backup, and the next run continues."""
+    if not run.dry_run:
+        run.stage("check passwords", [reset_passwords], hosts(plan.member))
 
 
 def _protect_cluster(run: Run, plan: RestorePlan, *, folder: str, storage_host: str) -> None:

@@ -5,11 +5,24 @@ Galera replicates CREATE USER and GRANT (total order isolation), but not writes 
 
 import json
 from collections.abc import Collection, Mapping
+from contextlib import suppress
+from functools import partial
 
 from nornir.core.task import Task
 
-from nornir_stack import DatabaseError, MySqlClient, Node, RefusedError, Result, Secret, read_rows, refuse
-from nornir_stack.secret import require_no_doubt
+from nornir_stack import (
+    DatabaseError,
+    MySqlClient,
+    Node,
+    RefusedError,
+    Result,
+    Secret,
+    SecretError,
+    join_words,
+    read_rows,
+    refuse,
+)
+from nornir_stack.secret import describe_doubt, require_no_doubt
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.vendors import Accounts
 from nornir_stack.tasks.galera.planning.member import Member
@@ -68,29 +81,69 @@ def sync_accounts(task: Task, *, has_parsec: bool = True) -> Result[tuple[str, .
     return node.result(tuple(f"{user.name}@{user.host}" for user in galera.users))
 
 
+def list_reset_blockers(task: Task) -> Result[tuple[str, ...]]:
+    """Say what this running member knows against `reset_passwords`. Which passwords a backup has, shows only after its restore."""
+    node = Node(task)
+    galera, _ = get_member_settings(node)
+    accounts, root = galera.vendor.accounts, galera.root_password
+    sql = MySqlClient(node)
+    try:
+        if root is not None or galera.users:
+            require_hashes_accepted(sql, accounts)
+        if root is not None and describe_doubt(root, root.reveal()) and not _has_root_password(sql, accounts, root):
+            require_no_doubt(root)
+    except (RefusedError, SecretError) as error:
+        return node.result((f"A restore must set the passwords of the inventory. {error}",))
+    return node.result(())
+
+
 def reset_passwords(task: Task) -> None:
     """Give root and the declared users that exist only the passwords of the inventory. Their plugins and grants stay.
 
     Restored data has the passwords of its time, which may have leaked since.
+
+    Raises:
+        RefusedError: Some accounts keep their old passwords. All others have the new ones.
     """
     node = Node(task)
     galera, _ = get_member_settings(node)
     accounts = galera.vendor.accounts
     sql = MySqlClient(node)
+    resets = {f"{user.name}@{user.host}": partial(_reset_password, sql, accounts, user) for user in galera.users}
     if galera.root_password is not None:
-        _sync_root(sql, accounts, galera.root_password)
-    for user in galera.users:
-        login = _read_login(sql, user)
-        plugin = login.get("plugin", "")
-        if plugin not in {accounts.password_plugin, *_LIBRARIES}:
-            continue
-        wanted = password_hash(plugin, user.password.reveal(), login["way"])
-        states = read_rows(sql, accounts.state_query, user.name, user.host)
-        if wanted != login["way"] or any(state["has_two_passwords"] for state in states):
-            require_hashes_accepted(sql, accounts)
-            statement = f"ALTER USER %s@%s {accounts.identified.format(plugin=plugin)}"
-            description = f"replace the restored password of {user.name}@{user.host}"
-            sql.change(statement, user.name, user.host, wanted, description=description, idempotent=True)
+        resets = {"root": partial(_sync_root, sql, accounts, galera.root_password), **resets}
+    failures = {}
+    for label, reset in resets.items():
+        try:
+            reset()
+        except (RefusedError, SecretError, DatabaseError) as error:
+            failures[label] = str(error)
+    if failures:
+        causes = " ".join(dict.fromkeys(failures.values()))
+        raise RefusedError(
+            f"The data is restored and in service, but with the old password of {join_words(failures)}. {causes}"
+            " Correct this, and run the restore again to continue."
+        )
+
+
+def try_reset_passwords(task: Task) -> None:
+    """Do what `reset_passwords` can do, and leave its refusal to a later stage."""
+    with suppress(RefusedError):
+        reset_passwords(task)
+
+
+def _reset_password(sql: MySqlClient, accounts: Accounts, user: User) -> None:
+    login = _read_login(sql, user)
+    plugin = login.get("plugin", "")
+    if plugin not in {accounts.password_plugin, *_LIBRARIES}:
+        return
+    wanted = password_hash(plugin, user.password.reveal(), login["way"])
+    states = read_rows(sql, accounts.state_query, user.name, user.host)
+    if wanted != login["way"] or any(state["has_two_passwords"] for state in states):
+        require_hashes_accepted(sql, accounts)
+        statement = f"ALTER USER %s@%s {accounts.identified.format(plugin=plugin)}"
+        description = f"replace the restored password of {user.name}@{user.host}"
+        sql.change(statement, user.name, user.host, wanted, description=description, idempotent=True)
 
 
 def account_differences(task: Task) -> Result[tuple[str, ...]]:
@@ -175,20 +228,29 @@ def require_hashes_accepted(sql: MySqlClient, accounts: Accounts) -> None:
 def _sync_root(sql: MySqlClient, accounts: Accounts, password: Secret) -> None:
     """Let root log in without a password by the socket, and with the password by TCP to 127.0.0.1."""
     if not accounts.has_several_logins:
-        sync_user(sql, accounts, User(name="root", host="127.0.0.1", password=password, grants=(f"ALL ON *.*{_WITH_OPTION}",)))
-        return
-    wanted = native_hash(password.reveal())
-    rows = read_rows(sql, "SELECT Priv FROM mysql.global_priv WHERE User = 'root' AND Host = 'localhost'")
-    ways = json.loads(rows[0]["Priv"]) if rows else {}
-    if wanted not in json.dumps(ways):
+        sync_user(sql, accounts, _root_by_tcp(password))
+    elif not _has_root_password(sql, accounts, password):
         require_no_doubt(password)
         require_hashes_accepted(sql, accounts)
         sql.change(
             "ALTER USER 'root'@'localhost' IDENTIFIED VIA unix_socket OR mysql_native_password USING %s",
-            wanted,
+            native_hash(password.reveal()),
             description="set the password of root@localhost",
             idempotent=True,
         )
+
+
+def _root_by_tcp(password: Secret) -> User:
+    return User(name="root", host="127.0.0.1", password=password, grants=(f"ALL ON *.*{_WITH_OPTION}",))
+
+
+def _has_root_password(sql: MySqlClient, accounts: Accounts, password: Secret) -> bool:
+    if not accounts.has_several_logins:
+        root = _root_by_tcp(password)
+        return login_change(root, _read_login(sql, root), accounts.password_plugin) is None
+    rows = read_rows(sql, "SELECT Priv FROM mysql.global_priv WHERE User = 'root' AND Host = 'localhost'")
+    ways = json.loads(rows[0]["Priv"]) if rows else {}
+    return native_hash(password.reveal()) in json.dumps(ways)
 
 
 def _require_server_tls(node: Node, sql: MySqlClient, accounts: Accounts) -> None:

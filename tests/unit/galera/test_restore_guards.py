@@ -20,6 +20,7 @@ from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.restore import restore
 from nornir_stack.tasks.galera.restore_database import restore_database
 from nornir_stack.tasks.galera.restore_drill import test_restore as drill
+from nornir_stack.tasks.galera.setup.password_hashes import native_hash
 from nornir_stack.text import format_utc
 from tests.unit.galera.backed_up_cluster import (
     BOOTSTRAP,
@@ -125,15 +126,57 @@ def test_a_controller_that_is_down_does_not_stop_a_restore(scripted: Script) -> 
 
 @pytest.mark.parametrize("plugin", ["mysql_native_password", "ed25519"])
 def test_restored_passwords_are_replaced_before_the_others_join(scripted: Script, plugin: str) -> None:
-    cluster = Cluster(scripted, users=[{"name": "app", "password": PASSWORD}])
-    cluster["db3"].add(RECENT)
+    cluster = with_old_passwords(scripted)
     cluster.site["db3"].answer_sql("AS way", [{"plugin": plugin, "way": "*LEAKED"}])
-    for query in ("AS locked", "PASSWORD VALIDATION"):
-        cluster.site["db3"].answer_sql(query, [])
     assert cluster.site.run(confirmed()).exit_code == 0
     changes = cluster.site.changes
     first_join = next(number for number, change in enumerate(changes) if "systemctl start mariadb" in change)
     assert changes.index("db3: galera_new_cluster") < changes.index("db3: replace the restored password of app@%") < first_join
+
+
+def with_old_passwords(scripted: Script, **settings: Any) -> Cluster:
+    """Return a cluster in which root and app have other passwords than the inventory."""
+    cluster = Cluster(scripted, users=[{"name": "app", "password": PASSWORD}], **settings)
+    cluster["db3"].add(RECENT)
+    for name in cluster.members:
+        cluster.site[name].answer_sql("AS way", [{"plugin": "mysql_native_password", "way": "*LEAKED"}])
+        for query in ("AS locked", "PASSWORD VALIDATION", "SELECT Priv"):
+            cluster.site[name].answer_sql(query, [])
+    return cluster
+
+
+def test_strict_validation_of_passwords_stops_no_member(scripted: Script) -> None:
+    cluster = with_old_passwords(scripted)
+    cluster.site["db3"].answer_sql("PASSWORD VALIDATION", [{"name": "simple_password_check"}])
+    assert "strict_password_validation" in cluster.site.refusal(confirmed())
+
+
+@pytest.mark.parametrize("is_in_use", [False, True])
+def test_a_doubtful_password_of_root_is_refused_first_if_it_is_new(scripted: Script, monkeypatch: Any, is_in_use: bool) -> None:
+    monkeypatch.setenv("ROOT_WORD", "long enough ")
+    cluster = with_old_passwords(scripted, root_password=Secret("env:ROOT_WORD"))
+    if is_in_use:
+        for name in cluster.members:
+            cluster.site[name].answer_sql("SELECT Priv", [{"Priv": f'["{native_hash("long enough ")}"]'}])
+        assert cluster.site.run(confirmed()).ok
+    else:
+        assert "a space at one end" in cluster.site.refusal(confirmed())
+
+
+def test_a_password_that_cannot_be_replaced_leaves_a_whole_cluster(scripted: Script) -> None:
+    """Only the restored data loads the plugin. The second run sets the password, and does not restore again."""
+    cluster = with_old_passwords(scripted)
+    member = cluster.site["db3"]
+    member.answer_sql("PASSWORD VALIDATION", lambda _: [{"name": "cracklib"}] if cluster.data[2] == RESTORED[2] else [])
+    problem = reasons(cluster.site.run(confirmed()))
+    assert (len(cluster.list_running()), cluster.data) == (3, RESTORED)
+    assert all(words in problem for words in ("app@%", "cracklib", "the restore again"))
+    member.answer_sql("PASSWORD VALIDATION", [])
+    for store in cluster.members.values():
+        store.now += 60  # the next backup has another label
+    report = cluster.site.run(confirmed())
+    assert (report.exit_code, "replace" in steps(report)) == (0, False)
+    assert "db3: replace the restored password of app@%" in cluster.site.changes
 
 
 def test_a_missing_password_stops_no_member(scripted: Script) -> None:
@@ -401,6 +444,7 @@ def test_an_interrupted_restore_continues(cluster: Cluster, name: str, step: str
         "open to clients",
         "end of the replacement",
         "protect",
+        "check passwords",
         "clients",
         "mark as complete",
         "result",
@@ -455,6 +499,7 @@ def test_a_restore_to_empty_members(cluster: Cluster) -> None:
         "open to clients",
         "end of the replacement",
         "protect",
+        "check passwords",
         "clients",
         "mark as complete",
         "result",
