@@ -29,3 +29,4 @@ lazy from nornir_stack.tasks.keys.master_secret import (
     require_strong as require_strong_secret,
 )
 lazy from nornir_stack.tasks.keys.public_keys import PublicKey, find_public_key
+lazy from nornir_stack.tasks.keys.secret_time import UNFINISHED as UNFINISHED_SECRET, read_secret_time, write_secret_time

@@ -47,7 +47,7 @@ from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ, RABBITMQ_UNI
 from nornir_stack.tasks.openstack.rabbitmq.user import rabbitmq
 from nornir_stack.tasks.openstack.security.certificates import trust_authority
 from nornir_stack.tasks.openstack.security.permissions import protect_files
-from nornir_stack.tasks.openstack.security.secret_record import record_secret, refuse_doubtful_new_secret
+from nornir_stack.tasks.openstack.security.secret_record import record_secret, record_secret_time, refuse_doubtful_new_secret
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
 from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller
 from nornir_stack.tasks.openstack.service_setup.install_service import deploy_service
@@ -136,6 +136,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
     run.stage("permissions", [protect_files], OPENSTACK_HOSTS)
     run.include(check_endpoints())
     retire_old_users(run)
+    run.stage("time of the secret", [record_secret_time], CONTROLLER)
     run.stage("access", [bind(access_info, horizon=horizon)], hosts(topology.controller))
 
 

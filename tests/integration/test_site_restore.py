@@ -516,7 +516,11 @@ def test_a_new_secret(cloud: Cloud) -> None:
     assert not cloud.run(site.change_secret()).ok
     enter(cloud.lab, "control1", "systemctl unmask --runtime nova-scheduler")
     new_password = password(cloud, "keystone nova")
+    read_time = "tail -n 1 /etc/nornir-stack/cloud-secret-time"
+    assert int(enter(cloud.lab, "control1", read_time)) == 0  # galera.restore trusts no backup of this time
+    interrupted = time.time()
     well(cloud.run(site.change_secret()))
+    assert int(enter(cloud.lab, "control1", read_time)) > interrupted
     measured(f"a new secret, in two runs: {time.monotonic() - began:.0f} s")
 
     assert [can_log_in(cloud, "nova", secret) for secret in (old_password, new_password)] == [False, True]

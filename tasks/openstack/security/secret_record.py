@@ -2,10 +2,10 @@
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, Result, Run, Secret, has_file, read_text, write_own_file
+from nornir_stack import Node, RefusedError, Result, Run, Secret, has_file, read_text, sh, write_own_file
 from nornir_stack.secret import describe_doubt, require_no_doubt
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.keys.door import SECRET_RECORD
+from nornir_stack.tasks.keys.door import SECRET_RECORD, UNFINISHED_SECRET, read_secret_time, write_secret_time
 from nornir_stack.tasks.openstack.services.topology_values import derive_password
 from nornir_stack.tasks.openstack.topology import CONTROLLER, cloud_secret
 
@@ -59,4 +59,20 @@ def record_secret(task: Task) -> None:
     node.make_directory(SECRET_RECORD.rpartition("/")[0])
     fingerprint = _fingerprint(cloud_secret(task.nornir.inventory)).reveal()
     if _read_fingerprint(node) != fingerprint:
+        write_secret_time(node, UNFINISHED_SECRET)
         write_own_file(node, SECRET_RECORD, _FORMAT.format_text(fingerprint), mode="0600", owner="root:root")
+
+
+def record_secret_time(task: Task, *, ends_change: bool = False) -> None:
+    """Note on the controller that all passwords now follow the secret, unless it has a time for that.
+
+    Args:
+        ends_change: Replace the time of the deployment within a change of the secret, after which more passwords have changed.
+    """
+    node = Node(task)
+    time = read_secret_time(node)
+    if ends_change or time == UNFINISHED_SECRET:
+        write_secret_time(node, int(float(node.read("date", "+%s.%N").text)))
+    elif time is None:  # an earlier release has deployed this cloud
+        read = sh('stat -c %Y -- "$1"', SECRET_RECORD, label="read the time of the cloud's secret")
+        write_secret_time(node, int(node.read(read).text))

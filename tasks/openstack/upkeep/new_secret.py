@@ -12,7 +12,7 @@ from nornir_stack.tasks.openstack.existing.shape import refuse_other_shape
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_systems
 from nornir_stack.tasks.openstack.keystone.fernet_keys import replace_keys, share_newest_keys
-from nornir_stack.tasks.openstack.security.secret_record import check_secret, record_secret
+from nornir_stack.tasks.openstack.security.secret_record import check_secret, record_secret, record_secret_time
 from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller
 from nornir_stack.tasks.openstack.swift.endpoint import configure_proxies
 from nornir_stack.tasks.openstack.swift.proxy import PROXY_CONF
@@ -35,6 +35,7 @@ class SecretChange:
         run.include(deploy_openstack(horizon="dashboard" in self.parts))
         if "S3" in self.parts:
             run.include(deploy_s3())
+        run.stage("time of the secret", [bind(record_secret_time, ends_change=True)], CONTROLLER)
         _end_tokens(run, get_topology(run.inventory))
         if "S3" in self.parts:  # its filter keeps its own token until that expires, whatever Keystone answers
             configure_proxies(run, bind(restart_unit, unit=PROXY_UNITS[0]))

@@ -21,6 +21,7 @@ from nornir_stack.tasks.galera.restore import restore
 from nornir_stack.tasks.galera.restore_database import restore_database
 from nornir_stack.tasks.galera.restore_drill import test_restore as drill
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash
+from nornir_stack.tasks.keys.secret_time import SECRET_TIME, UNFINISHED
 from nornir_stack.text import format_utc
 from tests.unit.galera.backed_up_cluster import (
     BOOTSTRAP,
@@ -81,20 +82,21 @@ def assert_untouched(cluster: Cluster) -> None:
     assert cluster.data == PRESENT
 
 
-def cloud(scripted: Script, *times: int) -> Cluster:
+def cloud(scripted: Script, *times: int | None) -> Cluster:
     """Return the cluster of a cloud whose controllers got their secret at these times."""
     names = [f"ctl{number}" for number in range(len(times))]
     cluster = Cluster(scripted, {"controller": names})
     cluster["db3"].add(RECENT)
     for name, time in zip(names, times, strict=True):
-        cluster.site[name].answer("the cloud's secret", str(time))
+        if time is not None:
+            cluster.site[name].files[SECRET_TIME] = f"format 1\n{time}\n"
     return cluster
 
 
 @pytest.mark.parametrize("until", ["", format_utc(NOW - 31)])
 def test_a_cloud_does_not_go_back_to_its_earlier_secret(scripted: Script, until: str) -> None:
     """That secret may have leaked, and Keystone's tables have its passwords."""
-    cluster = cloud(scripted, NOW - 30, 0)
+    cluster = cloud(scripted, NOW - 30, UNFINISHED, None)
     serve_logs(cluster)
     assert "would bring back the old passwords" in cluster.site.refusal(confirmed(until=until))
 
@@ -105,16 +107,22 @@ def test_a_cloud_does_not_go_back_to_its_earlier_secret(scripted: Script, until:
         ((RECENT.started, NOW), "", False),
         ((NOW - 30,), format_utc(NOW - 30), False),
         ((NOW - 30,), "latest", True),
-        ((0,), "", True),
+        ((None,), "", True),
+        ((UNFINISHED,), "latest", True),
     ],
-    ids=["later backup", "later time", "unknown end", "installed by others"],
+    ids=["later backup", "later time", "unknown end", "installed by others", "unfinished"],
 )
-def test_a_cloud_is_restored_with_its_present_secret(scripted: Script, times: tuple[int, ...], until: str, warns: bool) -> None:
+def test_a_cloud_is_restored_with_its_present_secret(scripted: Script, times: tuple[Any, ...], until: str, warns: bool) -> None:
     cluster = cloud(scripted, *times)
     serve_logs(cluster, f"commits 1 3 10 {STAMP}")
     report = cluster.site.run(confirmed(until=until))
     assert "prepare data" in steps(report)
     assert any("site.deploy_cloud" in warning for stage in report.stages for warning in stage.warnings) == warns
+
+
+def test_no_backup_counts_while_a_change_of_the_secret_is_unfinished(scripted: Script) -> None:
+    """A backup of that time has some of the old passwords."""
+    assert "only in part" in cloud(scripted, UNFINISHED).site.refusal(confirmed())
 
 
 def test_a_controller_that_is_down_does_not_stop_a_restore(scripted: Script) -> None:

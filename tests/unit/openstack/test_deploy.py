@@ -34,7 +34,8 @@ steps = import_module(deploy.__module__)
 TASKS = """databases deploy_service https_site check_client register_services finish_ovn_rebuild
 prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""
 READS = """rabbitmq node_packages record_secret protect_files agent_status cinder_status trust_authority write_access_files
-api_proxy prepare_rabbitmq prepare_ovn open_ovn_databases trust_database set_tcp_keepalive read_database_authority"""
+api_proxy prepare_rabbitmq prepare_ovn open_ovn_databases trust_database set_tcp_keepalive read_database_authority
+record_secret_time"""
 CHECKS = "agent_problems volume_service_problems"
 DEVICES = ("10.0.0.6", "10.0.0.7")
 WHOLE = {"storage": ["st1"], "compute": ["n1"], "network": ["n1"]}
@@ -140,11 +141,11 @@ def test_ports_are_closed_first_and_files_last(scripted: Script, monkeypatch: py
     cloud = new_cloud(scripted, monkeypatch, {})
     firewall = Chain("firewall", Stage("close", [note_task("firewall")], hosts("ctl")))
     monkeypatch.setattr(steps, "deploy_firewall", lambda: firewall)
-    for name in ("record_secret", "protect_files"):
+    for name in ("record_secret", "protect_files", "record_secret_time"):
         monkeypatch.setattr(steps, name, note_task(name))
     assert cloud.site.run(deploy()).ok
     assert cloud.site.changes[:3] == ["ctl: firewall", "ctl: record_secret", STEPS[0]]
-    assert cloud.site.changes[-2:] == ["ctl: protect_files", STEPS[-1]]
+    assert cloud.site.changes[-3:] == ["ctl: protect_files", STEPS[-1], "ctl: record_secret_time"]
 
 
 def test_a_weak_secret_prevents_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

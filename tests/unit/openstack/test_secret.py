@@ -12,6 +12,7 @@ import nornir_stack
 from nornir_stack import Chain, Node, Secret, Stage, UsageError, hosts
 from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid
 from nornir_stack.tasks.keys.master_secret import RECORD, derive, derive_lasting, next_secret
+from nornir_stack.tasks.keys.secret_time import SECRET_TIME
 from nornir_stack.tasks.openstack.deploy import deploy
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.horizon.deploy import OWN_SETTINGS
@@ -19,6 +20,7 @@ from nornir_stack.tasks.openstack.security.secret_record import (
     RESTORE_MARKER,
     check_secret,
     record_secret,
+    record_secret_time,
     refuse_doubtful_new_secret,
 )
 from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller
@@ -160,6 +162,32 @@ def test_an_interrupted_change_continues_with_the_same_secret(
     assert [file.name for file in master.parent.glob("*master*")] == ["master"]
     assert master.stat().st_mode & 0o777 == 0o600
     assert master.read_text().strip() not in report.to_json()
+
+
+def test_the_time_of_a_secret_is_the_end_of_its_change(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A backup that was taken before has old passwords. A later deployment keeps the time."""
+    deployment, controller = Deployment(monkeypatch), site["control1"]
+
+    def time_after(work: Any, now: int) -> str:
+        controller.answer("date +", f"{now}.5")
+        site.run(work, **({"on": CONTROL} if work is record_secret_time else {}))
+        return controller.files[SECRET_TIME].split()[-1]
+
+    assert time_after(record_secret_time, 100) == "100"
+    deployment.fails = True
+    assert time_after(change_secret(), 200) == "0"
+    assert time_after(record_secret_time, 300) == "300"
+    deployment.fails = False
+    assert time_after(change_secret(), 400) == "400"
+    assert time_after(record_secret_time, 500) == "400"
+
+
+def test_a_cloud_of_an_earlier_release_keeps_its_backups(site: Site) -> None:
+    """The time of this deployment would make a restore refuse all of them."""
+    del site["control1"].files[SECRET_TIME]
+    site["control1"].answer("the time of the cloud's secret", "100")
+    assert site.run(record_secret_time, on=CONTROL).ok
+    assert site["control1"].files[SECRET_TIME] == "format 1\n100\n"
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])
