@@ -4,3 +4,4 @@
 """
 
 lazy from nornir_stack.tasks.maintenance.outage.pause import find_pause as find_maintenance_pause
+lazy from nornir_stack.tasks.maintenance.stopped_instances import stopped_instance_problems

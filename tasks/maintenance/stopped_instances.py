@@ -8,11 +8,10 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, hosts, join_words, shell_hosts
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.maintenance.service_state import ServiceState
+from nornir_stack.tasks.maintenance.service_state import INSTANCES_ARE_OFF, INSTANCES_FILE, ServiceState
 from nornir_stack.tasks.openstack.door import CLOUD, COMPUTE, INSTANCES, empty_nodes, instances_run, plan_nodes, refill_nodes
 
 type InstancesByNode = Mapping[str, Mapping[str, str]]  # the instances of each compute node: ID to name
-INSTANCES_FILE = "/var/lib/nornir-stack/stopped-instances.json"
 _FORMAT = StoredFormat("the list of stopped instances")
 _SETTLE_SECONDS = 120.0
 
@@ -24,6 +23,12 @@ def read_stopped_instances(run: Run, answering: Collection[str]) -> InstancesByN
         return {}
     lists = run.read(stopped_instances, hosts(*nodes), name="stopped instances").require_all()
     return {name: instances for name, instances in lists.items() if instances}
+
+
+def stopped_instance_problems(run: Run) -> list[str]:
+    """Name the compute nodes whose instances still wait for maintenance.startup."""
+    lists = run.read(stopped_instances, COMPUTE, name="stopped instances", allow_missing=True)
+    return [*lists.missing_problems(), *(f"{name}: {INSTANCES_ARE_OFF}" for name, instances in lists.items() if instances)]
 
 
 def find_running_instances(run: Run, services: Survey[ServiceState]) -> InstancesByNode:

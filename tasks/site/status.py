@@ -1,11 +1,12 @@
 """`site.status`: does the cloud work, and would it survive the loss of a machine?"""
 
 import time
+from dataclasses import replace
 
 from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, Result, Run, UsageError, bind, chain
-from nornir_stack.tasks.maintenance.door import find_maintenance_pause
+from nornir_stack.tasks.maintenance.door import find_maintenance_pause, stopped_instance_problems
 from nornir_stack.tasks.monitoring.door import MONITORING
 from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_HOSTS, RESTORE_MARKER, report_cloud_status
 from nornir_stack.tasks.system.door import write_textfile
@@ -24,6 +25,9 @@ def status(run: Run, *, textfile: str = "") -> None:
     if textfile and not MONITORING.resolve(run.inventory):
         raise UsageError("textfile= needs a host with the role monitoring.")
     cloud = report_cloud_status(run, read_pause=read_pause)
+    # Instances can start only in a cloud that works. They are not a pause, which would keep site.repair_services from that.
+    if not cloud.problems and (problems := stopped_instance_problems(run)):
+        cloud = replace(cloud, problems=problems, remedy="maintenance.startup")
     if textfile:
         write = bind(write_metrics, folder=textfile, works=cloud.works, is_complete=not cloud.problems)
         run.stage("metrics", [write], MONITORING)

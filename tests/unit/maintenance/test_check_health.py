@@ -16,11 +16,12 @@ from nornir_stack.results.report_data import StageReport
 from nornir_stack.results.status import Status
 from nornir_stack.tasks.galera.steps.maintenance_hooks import MEMBER_UPKEEP
 from nornir_stack.tasks.maintenance.check_health import HostHealth, check_health, host_health, summarize
-from nornir_stack.tasks.maintenance.health.check_definition import HealthCheck, HealthProblem, Readings
+from nornir_stack.tasks.maintenance.health.check_definition import HealthCheck, HealthProblem, Readings, Sections
 from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS, BackupFiles
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES, Certificate
 from nornir_stack.tasks.maintenance.health.checks.clock import CLOCK, Clock
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS, Disk
+from nornir_stack.tasks.maintenance.health.checks.instances import STOPPED_INSTANCES
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL, Kernel
 from nornir_stack.tasks.maintenance.health.checks.keystone_keys import KEYSTONE_KEYS, KeyFolder
 from nornir_stack.tasks.maintenance.health.checks.logs import LOGS, Log, Logs
@@ -37,9 +38,11 @@ from nornir_stack.tasks.maintenance.health.checks.units import UNITS, FailedUnit
 from nornir_stack.tasks.maintenance.health.collect import find_problems, parse_readings, read_health
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import DAY, Sample
+from nornir_stack.tasks.maintenance.service_state import INSTANCES_FILE
 from nornir_stack.tasks.maintenance.settings import Backup, Care
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import stand_in
+from tests.unit.script_shell import Shell
 from tests.unit.scripted import reasons
 from tests.unit.site.three_machines import open_cloud
 
@@ -298,3 +301,13 @@ def test_the_certificates_of_a_cloud_are_read(tmp_path: Path, scripted: Script, 
     own = {"https: true": "https: {certificate: /srv/tls/cloud.crt, key: /srv/tls/cloud.key}"}
     scripted(open_cloud(tmp_path, 1, own)).run(host_health, on=hosts("control1"))
     assert {"/srv/tls/cloud.crt", "/etc/nornir-stack/ovn/*.pem", "/etc/pki/qemu/*-cert.pem"} <= set(patterns)
+
+
+@pytest.mark.parametrize("has_list", [False, True])
+def test_instances_that_a_shutdown_left_off_are_severe(tmp_path: Path, has_list: bool) -> None:
+    shell = Shell(tmp_path)
+    shell.write({INSTANCES_FILE.lstrip("/"): "{}"} if has_list else {})
+    output = shell.run(shell.move(STOPPED_INSTANCES.script, INSTANCES_FILE)).stdout
+    readings = reading((STOPPED_INSTANCES, STOPPED_INSTANCES.parse(Sections({STOPPED_INSTANCES.name: output}))))
+    severe = [problem.subject for problem in find_problems(readings, Care(), ()) if problem.severity == "severe"]
+    assert severe == (["instances"] if has_list else [])

@@ -12,7 +12,7 @@ from nornir_stack import Chain, MemberState, Node, Stage, hosts
 from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.tasks.ceph.door import CephState, ceph_state
 from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE
-from nornir_stack.tasks.maintenance.service_state import STATE_FILE
+from nornir_stack.tasks.maintenance.service_state import INSTANCES_FILE, STATE_FILE
 from nornir_stack.tasks.openstack.door import RESTORE_MARKER
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import ovn_state
 from nornir_stack.tasks.openstack.rabbitmq.cluster import rabbitmq_state
@@ -247,6 +247,16 @@ def test_what_was_stopped_on_purpose_is_not_started(cloud, path, text, chain):
     cloud.site["control1"].answer("is-active", "inactive")
     assert cloud.ask()[2] == chain
     assert (chain in cloud.site.refusal(repair_services()), cloud.steps) == (True, [])
+
+
+def test_instances_that_a_shutdown_left_off_are_reported(cloud):
+    """The boot has started the services. One that is down comes first, since the instances need it."""
+    cloud.site["host1"].files[INSTANCES_FILE] = '{"instances": {"1": "web"}}'
+    cloud.states["control1", "nova-api.service"] = STOPPED
+    assert cloud.ask()[2] == REPAIR
+    assert cloud.site.run(repair_services()).ok
+    _, problems, remedy = cloud.ask()
+    assert ("host1: A shutdown has stopped instances" in problems, remedy) == (True, "maintenance.startup")
 
 
 def test_nothing_is_started_unless_each_host_tells_whether_it_rests(cloud, monkeypatch):

@@ -12,6 +12,7 @@ from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICAT
 from nornir_stack.tasks.maintenance.health.checks.clock import CLOCK
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import CLOUD_BACKUP
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS
+from nornir_stack.tasks.maintenance.health.checks.instances import STOPPED_INSTANCES
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
 from nornir_stack.tasks.maintenance.health.checks.keystone_keys import KEYSTONE_KEYS
 from nornir_stack.tasks.maintenance.health.checks.logs import LOGS
@@ -28,5 +29,5 @@ from nornir_stack.tasks.maintenance.health.checks.units import FROZEN, UNITS
 
 CHECKS: tuple[HealthCheck[Any], ...] = (
     *(DISKS, RAID, SMART, MEMORY, UNITS, FROZEN, CEPH, RABBITMQ, CERTIFICATES, KEYSTONE_KEYS, BACKUPS, CLOUD_BACKUP),
-    *(CLOCK, LOGS, PACKAGES, KERNEL, STALE_SERVICES, NAMESPACES, OVS_PORTS, THIN_POOLS),
+    *(CLOCK, LOGS, PACKAGES, KERNEL, STALE_SERVICES, NAMESPACES, OVS_PORTS, THIN_POOLS, STOPPED_INSTANCES),
 )
