@@ -134,6 +134,7 @@ def startup(run: Run) -> None:
 
     The cluster starts from its most advanced member (galera.recover). After an unplanned power cut the hosts have no list of
     stopped services. Then only the database is recovered. Run maintenance.check_health to find other problems.
+    An instance stays off if somebody has started and stopped it since the shutdown.
     """
     services = run.read(service_state, shell_hosts, name="start", allow_missing=True)
     # An instance cannot be switched on before its cloud runs.
@@ -159,8 +160,8 @@ def _start_instances(run: Run, *, instances: InstancesByNode) -> None:
         count = sum(len(of_node) for of_node in instances.values())
         run.warn([f"Instances that would start when the cloud runs: {count}. Run maintenance.startup."])
         return
-    start_stopped_instances(run, instances)
-    if names := list_instance_hosts(run.inventory, instances):
+    started = start_stopped_instances(run, instances)
+    if names := list_instance_hosts(run.inventory, started):
         run.stage("wait for hosts", [wait_for_boot], hosts(*names))
         start_services(run, run.read(service_state, hosts(*names), name="start").require_all())
 

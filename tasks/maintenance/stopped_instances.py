@@ -9,7 +9,16 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, hosts, join_words, shell_hosts
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.maintenance.service_state import INSTANCES_ARE_OFF, INSTANCES_FILE, ServiceState
-from nornir_stack.tasks.openstack.door import CLOUD, COMPUTE, INSTANCES, empty_nodes, instances_run, plan_nodes, refill_nodes
+from nornir_stack.tasks.openstack.door import (
+    CLOUD,
+    COMPUTE,
+    INSTANCES,
+    empty_nodes,
+    instances_run,
+    list_stopped_again,
+    plan_nodes,
+    refill_nodes,
+)
 
 type InstancesByNode = Mapping[str, Mapping[str, str]]  # the instances of each compute node: ID to name
 _FORMAT = StoredFormat("the list of stopped instances")
@@ -97,12 +106,43 @@ def shut_down_instances(run: Run, instances: InstancesByNode) -> None:
         empty_nodes(run, stop=_list_ids(instances), undo="maintenance.startup")
 
 
-def start_stopped_instances(run: Run, instances: InstancesByNode) -> None:
-    """Wait for the cloud, and start the instances."""
-    refill_nodes(run, list(instances), enable=(), start=_list_ids(instances), again="maintenance.startup")
-    # Before the check. Otherwise one instance that cannot start would keep the lists, and later runs would start what users stop.
-    run.stage("delete lists of instances", [delete_instances_file], hosts(*instances))
+def start_stopped_instances(run: Run, instances: InstancesByNode) -> InstancesByNode:
+    """Wait for the cloud, and start the instances, except those that somebody has used and stopped since. Return the others."""
+    nodes = list(instances)
+    refill_nodes(run, nodes, enable=(), start=(), again="maintenance.startup")
+    instances = _without_stopped_again(run, instances)
+    refill_nodes(run, (), enable=(), start=_list_ids(instances))
+    # Before the check. Otherwise one instance that cannot start would keep the lists for good.
+    run.stage("delete lists of instances", [delete_instances_file], hosts(*nodes))
     run.stage("check instances", [], CLOUD, after=instances_run(_list_ids(instances), timeout=_SETTLE_SECONDS))
+    return instances
+
+
+def _without_stopped_again(run: Run, instances: InstancesByNode) -> InstancesByNode:
+    since: dict[str, float] = {}
+    for times in run.read(stop_times, hosts(*instances), name="times of the stops").require_all().values():
+        for number, time in times.items():
+            since[number] = max(time, since.get(number, 0))  # it may have migrated between two shutdowns
+    (stopped,) = run.read(bind(list_stopped_again, since=since), CLOUD, name="later stops").require_all().values()
+    names, remaining = [], {}
+    for node, of_node in instances.items():
+        names += [name for number, name in of_node.items() if number in stopped]
+        remaining[node] = {number: name for number, name in of_node.items() if number not in stopped}
+    if names:
+        run.explain([f"These instances stay off, because somebody has stopped them since the shutdown: {join_words(names)}."])
+    return remaining
+
+
+def _read_list(node: Node) -> tuple[dict[str, str], dict[str, float]]:
+    """Return the names and the times of the stored instances, by their IDs."""
+    text = node.read_file(INSTANCES_FILE)
+    if text is None:
+        return {}, {}
+    try:
+        fields = _FORMAT.parse_json(text, where=INSTANCES_FILE)
+        return dict(fields["instances"]), dict(fields.get("times", {}))
+    except ValueError, TypeError, KeyError:
+        raise RefusedError(f"{INSTANCES_FILE} is damaged. Delete it, and start the instances of this node by hand.") from None
 
 
 def stopped_instances(task: Task) -> Result[dict[str, str]]:
@@ -112,19 +152,25 @@ def stopped_instances(task: Task) -> Result[dict[str, str]]:
         RefusedError: The file is damaged.
     """
     node = Node(task)
-    text = node.read_file(INSTANCES_FILE)
-    try:
-        return node.result(dict(_FORMAT.parse_json(text, where=INSTANCES_FILE)["instances"]) if text is not None else {})
-    except ValueError, TypeError, KeyError:
-        raise RefusedError(f"{INSTANCES_FILE} is damaged. Delete it, and start the instances of this node by hand.") from None
+    names, _ = _read_list(node)
+    return node.result(names)
+
+
+def stop_times(task: Task) -> Result[dict[str, float]]:
+    """Read when a shutdown has last seen each of these instances run, in seconds since 1970."""
+    node = Node(task)
+    _, times = _read_list(node)
+    return node.result(times)
 
 
 def save_instances(task: Task, *, instances: InstancesByNode) -> None:
     """Add the instances of this node to its list. Those that an interrupted run stopped stay there."""
     node = Node(task)
-    merged = {**stopped_instances(task).value, **instances[node.name]}
+    names, times = _read_list(node)
+    names |= instances[node.name]
+    times |= dict.fromkeys(instances[node.name], float(node.read("date", "+%s.%N").text))
     node.make_directory(posixpath.dirname(INSTANCES_FILE))
-    node.write_file(INSTANCES_FILE, _FORMAT.format_json({"instances": merged}))
+    node.write_file(INSTANCES_FILE, _FORMAT.format_json({"instances": names, "times": times}))
 
 
 def delete_instances_file(task: Task) -> None:

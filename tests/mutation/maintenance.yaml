@@ -113,6 +113,9 @@ dangerous:
   tasks/maintenance/stopped_instances.py:
     danger: Stops instances, and remembers them.
     tests: [tests/unit/maintenance/test_stopped_instances.py]
+  tasks/openstack/upkeep/instance_history.py:
+    danger: Decides which instances stay off after a shutdown.
+    tests: [tests/unit/maintenance/test_stopped_instances.py, tests/unit/openstack/test_nova_octavia_over_http.py]
   tasks/galera/steps/shutdown.py:
     danger: Stops the database cluster.
     tests:

@@ -1,10 +1,13 @@
 """`maintenance.shutdown` shuts down the instances of a cloud first, and `maintenance.startup` starts those that ran."""
 
+import time
 from dataclasses import replace
+from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 
-from nornir_stack import hosts
+from nornir_stack import OpenStackClient, hosts
 from nornir_stack.tasks.maintenance.power import shutdown, startup
 from nornir_stack.tasks.maintenance.stopped_instances import INSTANCES_FILE
 from nornir_stack.tasks.openstack.nova import capacity
@@ -26,11 +29,22 @@ class Cloud(Machine):
         self.site["hv1"].answer(capacity._STATE, "enabled\ninstances")
         self.site["hv1"].answer("list running VMs", "")
         Systemd(self.site["web"], "apache2.service")
+        self.actions = {}
+        connection = OpenStackClient._connect()
+        api = SimpleNamespace(compute=SimpleNamespace(server_actions=lambda number: self.actions.get(number, [])))
+        connection.read = lambda read, **_: read(api)
+
+    def act(self, number, action, *, seconds=0):
+        """Note an action as Nova does: the newest one first, with a time in UTC that has no zone."""
+        began = datetime.fromtimestamp(time.time() + seconds, UTC).replace(tzinfo=None).isoformat()
+        self.actions.setdefault(number, []).insert(0, SimpleNamespace(action=action, start_time=began))
 
     def _set(self, number, status):
+        self.act(number, "start" if status == "ACTIVE" else "stop")
         super()._set(number, status)
         instance = self.instances[number]
-        self.site[instance.name].reachable = instance.status == "ACTIVE"
+        if instance.name in self.site.nr.inventory.hosts:
+            self.site[instance.name].reachable = instance.status == "ACTIVE"
 
     def assert_order(self, *steps):
         assert [step for step in self.steps if step in steps] == list(steps)
@@ -86,6 +100,36 @@ def test_a_second_run_keeps_the_list_of_the_first(cloud):
     cloud.site["hv1"].files[INSTANCES_FILE] = '{"instances": {"2": "idle"}}'
     assert cloud.site.run(shutdown()).ok
     assert all(name in cloud.site["hv1"].files[INSTANCES_FILE] for name in ("idle", "web"))
+
+
+@pytest.mark.parametrize("start", ["start", "reboot", "unshelve"])
+def test_a_late_startup_leaves_off_what_its_owner_has_stopped_since(cloud, start):
+    """The hosts have booted, and the owner has used the instance. The other one still waits."""
+    cloud.instances["2"] = replace(cloud.instances["2"], status="ACTIVE")
+    assert cloud.site.run(shutdown()).ok
+    cloud.act("1", start, seconds=3600)
+    cloud.act("1", "stop", seconds=7200)
+    report = cloud.site.run(startup())
+    assert (report.exit_code, "since the shutdown: web" in report.to_json()) == (0, True)
+    assert [instance.status for instance in cloud.instances.values()] == ["SHUTOFF", "ACTIVE"]
+    assert INSTANCES_FILE not in cloud.site["hv1"].files
+
+
+def test_an_earlier_stop_and_a_failed_start_are_no_wish_of_the_owner(cloud):
+    cloud.act("1", "stop", seconds=-20)
+    cloud.act("1", "start", seconds=-10)
+    assert cloud.site.run(shutdown()).ok
+    cloud.act("1", "start", seconds=10)
+    assert cloud.site.run(startup()).ok
+    assert cloud.instances["1"].status == "ACTIVE"
+
+
+def test_a_second_shutdown_is_not_taken_for_the_owner(cloud):
+    cloud.site["hv1"].files[INSTANCES_FILE] = '{"instances": {"1": "web"}, "times": {"1": 100}}'
+    cloud.act("1", "start", seconds=-10)
+    assert cloud.site.run(shutdown()).ok
+    assert cloud.site.run(startup()).ok
+    assert cloud.instances["1"].status == "ACTIVE"
 
 
 def test_an_instance_that_does_not_start_is_named(cloud):

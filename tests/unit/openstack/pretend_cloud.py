@@ -166,7 +166,12 @@ class State:
             return 200, {"migrations": [each for each in self.migrations if query.items() <= each.items()]}
         if words[1] == "detail":
             return 200, {"servers": [] if "marker" in query else [self.look(one) for one in self.servers.values()]}
+        return self.server(method, words, query, body, version)
+
+    def server(self, method: str, words: list[str], query: dict[str, str], body: Any, version: str) -> tuple[int, Any]:
         one = self.servers.get(words[1])
+        if one and words[-1] == "os-instance-actions":
+            return 200, {"instanceActions": [] if "marker" in query else one.get("actions", [])}
         if one and method == "POST":
             return self.act(one, body, version)
         return (200, {"server": self.look(one)}) if one else (404, {"itemNotFound": {"message": "none", "code": 404}})

@@ -17,6 +17,7 @@ from nornir_stack.tasks.openstack.nova.nodes.deregister import deregister_node
 from nornir_stack.tasks.openstack.nova.nodes.migrate import clear_forced_down, enable_node, evacuate_instances
 from nornir_stack.tasks.openstack.nova.nodes.node_rules import EvacuationApproval
 from nornir_stack.tasks.openstack.octavia.load_balancers import deploy_load_balancers, load_balancer
+from nornir_stack.tasks.openstack.upkeep.instance_history import list_stopped_again
 from tests.unit.fleets import fleet
 from tests.unit.openstack.pretend_cloud import NEEDS, Pretend, number
 from tests.unit.scripted import skip_waits
@@ -271,3 +272,14 @@ def test_a_project_needs_its_provider_network(pretend: Pretend, monkeypatch: pyt
     report = Chain("c", Stage("s", [bind(projects.project, project="x")], CLOUD)).run(nr)
     assert "The cloud does not have the network outside. Run" in report.stage("s").host("cloud1").error
     assert pretend.state.asked == []
+
+
+@pytest.mark.parametrize(("since", "is_listed"), [(3599, True), (3601, False)])
+def test_the_actions_of_an_instance_have_times_in_utc(pretend: Pretend, since: int, is_listed: bool) -> None:
+    pretend.state.boot("web", "n1", "SHUTOFF")
+    pretend.state.servers[number("web")]["actions"] = [
+        {"action": "stop", "request_id": "req-2", "start_time": "1970-01-01T02:00:00.000000"},
+        {"action": "start", "request_id": "req-1", "start_time": "1970-01-01T01:00:00.000000"},
+    ]
+    report = run(list_stopped_again, since={number("web"): since})
+    assert (number("web") in report.value(list_stopped_again, "cloud1")) == is_listed
