@@ -35,7 +35,7 @@ class NodePlan:
     Attributes:
         nodes: The compute nodes.
         enabled: Those of them that get new instances.
-        instances_by_node: The running instances that must stop: ID to name.
+        instances_by_node: The running instances that must stop: ID to name. Only a host of the inventory has that host's bare name.
         obstacles: Why they cannot migrate.
         blockers: Why they cannot stop now.
     """
@@ -71,7 +71,11 @@ def plan_nodes(run: Run, names: Sequence[str], *, may_migrate: bool) -> NodePlan
 
 
 def _running_instances(node: ComputeNode) -> dict[str, str]:
-    return {instance.id: instance.name for instance in node.instances if instance.status == "ACTIVE"}
+    names = {}
+    for instance in node.instances:
+        if instance.status == "ACTIVE":
+            names[instance.id] = f"{instance.name} ({instance.id})" if instance.is_namesake else instance.name
+    return names
 
 
 def empty_nodes(

@@ -76,6 +76,7 @@ class State:
             "id": one["id"],
             "name": one["name"],
             "status": one["status"],
+            "tenant_id": one.get("project", number("test")),
             "image": {"id": number("image")},
             "OS-EXT-SRV-ATTR:host": one["host"],
             "OS-EXT-STS:task_state": one["task"],

@@ -6,11 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from nornir_stack import Run, chain
 from nornir_stack.chains.chain import Chain
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import role
+from nornir_stack.tasks.maintenance.stopped_instances import list_instance_hosts, without_instances
 from nornir_stack.tasks.openstack.neutron import projects_and_quotas as projects
 from nornir_stack.tasks.openstack.nova.manage_nodes import drain_node
 from nornir_stack.tasks.openstack.nova.nodes.deregister import deregister_node
@@ -18,6 +20,7 @@ from nornir_stack.tasks.openstack.nova.nodes.migrate import clear_forced_down, e
 from nornir_stack.tasks.openstack.nova.nodes.node_rules import EvacuationApproval
 from nornir_stack.tasks.openstack.octavia.load_balancers import deploy_load_balancers, load_balancer
 from nornir_stack.tasks.openstack.upkeep.instance_history import list_stopped_again
+from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import plan_nodes
 from tests.unit.fleets import fleet
 from tests.unit.openstack.pretend_cloud import NEEDS, Pretend, number
 from tests.unit.scripted import skip_waits
@@ -283,3 +286,24 @@ def test_the_actions_of_an_instance_have_times_in_utc(pretend: Pretend, since: i
     ]
     report = run(list_stopped_again, since={number("web"): since})
     assert (number("web") in report.value(list_stopped_again, "cloud1")) == is_listed
+
+
+@pytest.mark.parametrize(
+    ("name", "project", "is_host"), [("web", "test", True), ("web", "of a tenant", False), ("n2", "test", False)]
+)
+def test_an_instance_is_a_host_only_in_its_declared_project(pretend: Pretend, name: str, project: str, is_host: bool) -> None:
+    """Tenants choose their names. A shutdown would leave the services of the real host running, or the tenant's instance on."""
+    pretend.state.boot(name, "n1")
+    pretend.state.servers[number(name)]["project"] = number(project)
+    declared = {"project": "test", "image": "debian", "flavor": "small", "address": "10.1.0.12"}
+    data = {"cloud1": {"connection": "openstack"}, "web": {"instance": declared}}
+    nr = fleet({"cloud": ["cloud1"], "compute": ["n1", "n2"], "instance": ["web"]}, data)
+    instances: dict[str, Any] = {}
+
+    @chain("plan", hosts=CLOUD)
+    def plan(run: Run) -> None:
+        instances.update(plan_nodes(run, ["n1"], may_migrate=False).instances_by_node)
+
+    assert plan().run(nr).ok
+    assert list_instance_hosts(nr.inventory, instances) == (["web"] if is_host else [])
+    assert without_instances(instances, [name]) == ({} if is_host else instances)

@@ -1,16 +1,18 @@
 """Read the compute nodes of the cloud: their status, instances and free resources."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 lazy from openstack.exceptions import raise_from_response
 
-from nornir_stack import Node, OpenStackClient, Result
-from nornir_stack.tasks.openstack.api.lookups import list_servers
+from nornir_stack import Node, OpenStackClient, Result, settings_of
+from nornir_stack.tasks.openstack.api.lookups import find_project, list_servers
+from nornir_stack.tasks.openstack.declared.cloud_host import INSTANCES
+from nornir_stack.tasks.openstack.declared.nova_settings import InstanceSettings
 from nornir_stack.tasks.openstack.neutron.agents import switch_agent
 from nornir_stack.tasks.openstack.services.neutron import OVS_AGENT
 from nornir_stack.tasks.openstack.topology import COMPUTE
@@ -29,6 +31,7 @@ class NodeInstance:
         task_state: What Nova does with it at the moment, or ''.
         resources: Its allocation in Placement: resource class to amount.
         has_local_disk: Its disk is on the compute node, and was created from an image.
+        is_namesake: It has the name of a host of the inventory, but is not that host.
     """
 
     id: str
@@ -37,6 +40,7 @@ class NodeInstance:
     task_state: str = ""
     resources: Mapping[str, int] = field(default_factory=dict)
     has_local_disk: bool = False
+    is_namesake: bool = False
 
 
 @dataclass(frozen=True)
@@ -139,6 +143,7 @@ def _read_compute_nodes(cloud: Any, inventory: Inventory) -> ComputeNodes:
     migrations = {each["instance_uuid"]: (each["source_compute"], each["migration_type"]) for each in finished}
     servers = list_servers(cloud)
     unconfirmed = [server for server in servers if server.status == "VERIFY_RESIZE"]
+    namesakes = _find_namesakes(cloud, servers, inventory)
     nodes = []
     for service in services:
         host = service["host"]
@@ -160,7 +165,9 @@ def _read_compute_nodes(cloud: Any, inventory: Inventory) -> ComputeNodes:
                 address=hypervisor.get("host_ip") or "",
                 provider=provider,
                 free_resources=free,
-                instances=tuple(_node_instance(server, allocations) for server in servers if server.compute_host == host),
+                instances=tuple(
+                    _node_instance(server, allocations, namesakes) for server in servers if server.compute_host == host
+                ),
                 unconfirmed=left["migration"],
                 resized=left["resize"],
                 orphan_allocations=tuple(sorted(set(allocations) - {server.id for server in servers})),
@@ -172,7 +179,22 @@ def _read_compute_nodes(cloud: Any, inventory: Inventory) -> ComputeNodes:
     )
 
 
-def _node_instance(server: Any, allocations: Mapping[str, Mapping[str, int]]) -> NodeInstance:
+def _find_namesakes(cloud: Any, servers: Iterable[Any], inventory: Inventory) -> set[str]:
+    """Return the IDs of the servers that only have the name of a host. Any tenant can choose it, so the project decides."""
+    declared = INSTANCES.resolve(inventory)
+    read_project = cache(partial(find_project, cloud))
+    namesakes = set()
+    for server in servers:
+        if server.name in declared:
+            project = read_project(settings_of(inventory.hosts[server.name], InstanceSettings).project)
+            if project is None or project.id != server.project_id:
+                namesakes.add(server.id)
+        elif server.name in inventory.hosts:
+            namesakes.add(server.id)
+    return namesakes
+
+
+def _node_instance(server: Any, allocations: Mapping[str, Mapping[str, int]], namesakes: Collection[str] = ()) -> NodeInstance:
     return NodeInstance(
         id=server.id,
         name=server.name,
@@ -180,6 +202,7 @@ def _node_instance(server: Any, allocations: Mapping[str, Mapping[str, int]]) ->
         task_state=server.task_state or "",
         resources=allocations.get(server.id, {}),
         has_local_disk=bool(server.image and server.image.id),
+        is_namesake=server.id in namesakes,
     )
 
 
