@@ -37,7 +37,7 @@ dangerous:
     rules: [_Confirmation.run, _Confirmation._wait_for_check, _Confirmation._raise_outcome]
   nornir_stack/node/login_checks.py:
     danger: Stops the timer that would restore the keys of a host.
-    tests: [tests/unit/system/test_files_guards.py, tests/unit/test_login_files.py]
+    tests: [tests/unit/system/test_files_guards.py, tests/unit/test_login_files.py, tests/unit/test_login_timer.py]
   nornir_stack/selection/peers.py:
     danger: Decides which hosts are interrupted together.
     tests: [tests/unit/execution/test_peers.py, tests/unit/test_promises.py]

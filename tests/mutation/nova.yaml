@@ -13,7 +13,7 @@ dangerous:
     tests: [tests/unit/openstack/nova/test_nodes_guards.py]
   tasks/openstack/nova/nodes/node_status.py:
     danger: Reads the instances, migrations and allocations that block an evacuation or a removal.
-    tests: [tests/unit/openstack/nova/test_nodes_guards.py]
+    tests: [tests/unit/openstack/nova/test_nodes_guards.py, tests/unit/openstack/test_nova_octavia_over_http.py]
   tasks/openstack/nova/nodes/migrate.py:
     danger: Rebuilds instances without their local disks, and confirms migrations, which deletes the old disks.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py]

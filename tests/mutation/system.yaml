@@ -106,6 +106,7 @@ harmless:
   tasks/system/clock.py: Only installs chrony, and adds time servers to it.
   tasks/openstack/status/broken_units.py: Only lets frozen services continue.
   tasks/system/people/former_users.py: Only adds a line to its own record, and gives the home of a removed user to root.
+  tasks/keys/secret_time.py: Only stores a time. The modules that choose and compare it are listed.
   tasks/keys/derived_ssh_keys.py: Only writes a key that is derived from a secret.
   tasks/system/software/package_file.py: Only passes a transaction to the code of `system.packages`, which has the guards.
   tasks/system/metrics/textfile.py: Only writes its own file of metrics.
