@@ -25,6 +25,7 @@ from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS, require_
 from nornir_stack.tasks.openstack.keystone.endpoint_check import KINDS
 from nornir_stack.tasks.openstack.keystone.endpoints import check_endpoints
 from nornir_stack.tasks.openstack.keystone.fernet_keys import give_keys, read_fernet_keys
+from nornir_stack.tasks.openstack.keystone.node_users import register_nodes
 from nornir_stack.tasks.openstack.keystone.register import register_services
 from nornir_stack.tasks.openstack.mariadb.databases import databases, read_database_authority, trust_database
 from nornir_stack.tasks.openstack.mariadb.keepalive import set_tcp_keepalive
@@ -32,6 +33,7 @@ from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_st
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.neutron.ovn_sync import finish_ovn_rebuild
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
+from nornir_stack.tasks.openstack.nova.nodes.node_accounts import refuse_missing_accounts
 from nornir_stack.tasks.openstack.proxies.access_files import write_access_files
 from nornir_stack.tasks.openstack.proxies.haproxy import api_proxy
 from nornir_stack.tasks.openstack.proxies.https import (
@@ -46,6 +48,7 @@ from nornir_stack.tasks.openstack.rabbitmq.authority import replace_authority
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq
 from nornir_stack.tasks.openstack.rabbitmq.user import rabbitmq
 from nornir_stack.tasks.openstack.security.certificates import trust_authority
+from nornir_stack.tasks.openstack.security.node_policies import node_policies
 from nornir_stack.tasks.openstack.security.permissions import protect_files
 from nornir_stack.tasks.openstack.security.secret_record import record_secret, record_secret_time, refuse_doubtful_new_secret
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
@@ -119,6 +122,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
     controllers = run.read(inspect_controller, CONTROLLER, name="controller").require_all()
     old_site = next(filter(None, controllers.values()), None)
     refuse_partial_move(run)
+    refuse_missing_accounts(run)
 
     if not (run.dry_run and run.has_included(deploy_firewall())):  # it would show the same changes again
         run.include(deploy_firewall())
@@ -128,7 +132,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
     _deploy_https(run, topology, old_site)
     if _has_more_apis(topology):
         run.stage("rabbitmq", [rabbitmq], hosts(topology.controller), background=True)
-    run.stage("register services", [check_client, register_services], CLOUD)
+    run.stage("register services", [check_client, register_services, register_nodes], CLOUD)
     _deploy_services(run, topology, order, timeout)
     if horizon:
         page_answers = Check(login_page_status, login_page_problems, CONTROLLER, timeout=120)
@@ -269,6 +273,9 @@ def _has_more_apis(topology: Topology) -> bool:
 
 def _deploy_apis(run: Run, topology: Topology, order: Sequence[str], timeout: float) -> None:
     """Install the controllers' APIs apart from Keystone."""
+    if topology.is_redundant:
+        # The first Neutron that restarts sends its events to any Nova. This stage also waits for the users of RabbitMQ.
+        run.stage("policies", [node_policies], CONTROLLER)
     for host in order:
         apis = {service.name: service.catalog_entry.type for service in topology.on(host).own_services if service.catalog_entry}
         tasks = [bind(deploy_service, service=name) for name in apis if name != "keystone"]

@@ -10,6 +10,7 @@ from nornir_stack.tasks.ceph.door import CEPH, count_ceph_copies
 from nornir_stack.tasks.loadbalancer.door import LoadBalancer
 from nornir_stack.tasks.openstack.ceph.users import LIBVIRT_SERVICES, SERVICES_IN_CEPH, current_user, libvirt_secret
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS, CLOUD_DB, INSTANCES
+from nornir_stack.tasks.openstack.services.accounts import node_account
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.services.service import Service
@@ -25,6 +26,9 @@ from nornir_stack.text import did_you_mean
 
 CONTROLLER, STORAGE = role("controller"), role("storage")
 NETWORK, COMPUTE = role("network"), role("compute")
+LIMITED_NODES = (
+    COMPUTE - CONTROLLER
+)  # they have their own accounts. On a controller, nova-compute shares nova.conf with the API
 CLOUD_CEPH = CEPH - INSTANCES
 _CLOUD_WIDE = ("secret", "admin_password", "region", "https", "network_driver", "balancer_driver", "listener")
 _WITHOUT_VIRTUAL_IPS = """\
@@ -45,6 +49,10 @@ class Topology(TopologyValues):
     def on(self, host: str) -> Topology:
         """Return the cloud as a host sees it. Other hosts than controllers see it as the first controller does."""
         return replace(self, controller=host, address=self.controllers[host]) if host in self.controllers else self
+
+    def for_compute_node(self, host: str) -> Topology:
+        """Return the cloud with the logins of a compute node."""
+        return self if host in self.controllers else replace(self, node_account=node_account(host))
 
     def hosts_of(self, service: Service) -> dict[str, str]:
         """Return the name and the address of each controller that runs a service."""

@@ -162,17 +162,18 @@ def test_defaults(cloud: Cloud) -> None:
 
 
 def test_a_compute_node_has_only_what_it_needs(cloud: Cloud) -> None:
-    """It reads OVN's southbound database, but cannot remove another chassis. Of the services' passwords it has only Nova's."""
+    """It reads OVN's southbound database, but cannot remove another chassis. It has no password of a service."""
     southbound = f"{AS_CHASSIS} --db ssl:{address(cloud.lab, 'control1')}:6642"
     assert "host1" in enter(cloud.lab, "host2", f"{southbound} show")
     assert "permission error" in cloud.lab.enter("host2", "sh", "-c", f"{southbound} chassis-del host1").stderr
     purposes = [
         f"{kind} {name}" for kind in ("keystone", "database") for name in ("nova", "neutron", "placement", "cinder", "glance")
     ]
+    purposes += ["keystone nova-delegate", "keystone compute-node.host1", "keystone compute-node.host2", "messages"]
     found = [
         purpose for purpose in purposes if enter(cloud.lab, "host2", 'grep -rlF "$1" /etc; true', password(cloud, purpose))
     ]
-    assert found == ["keystone nova"]
+    assert found == ["keystone compute-node.host2"]
     assert cloud.lab.enter("host2", "runuser", "-u", "nobody", "--", "ls", "/var/lib/nova/instances").returncode
 
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import time
 from contextlib import suppress
+from pathlib import Path
 from statistics import median
 from typing import TYPE_CHECKING
 
@@ -59,6 +61,40 @@ def find_virtual_ips(cloud: Cloud) -> int:
 def find_other_guest(cloud: Cloud, number: int) -> str:
     """Return the floating IP of an instance that is not on this machine."""
     return cloud.address(SECOND if find_node(cloud, "hello") == f"host{number}" else HELLO)
+
+
+def test_the_logins_of_a_compute_node_are_no_administrators(cloud: Cloud) -> None:
+    """They work for what Nova and Ceilometer need there, also in another project."""
+    alice = cloud.login("alice")
+    server = alice(lambda c: c.compute.find_server("hello").id)
+    volume = alice(lambda c: c.create_volume(1, name="for-a-node", timeout=300).id)
+    network = alice(lambda c: c.network.create_network(name="not-for-nodes").id)
+    program = Path(__file__).with_name("as_compute_node.py").read_text()
+    try:
+        statuses = json.loads(enter(cloud.lab, "host2", '/usr/bin/python3 -c "$@"', program, server, volume, network))
+    finally:
+        alice(lambda c: c.network.delete_network(network))
+    assert statuses == {
+        "list resource providers": 200,
+        "show the server": 200,
+        "show the volume": 200,
+        "show the network": 200,
+        "bind the own queue": 200,
+        "create a user": 403,
+        "list all servers": 403,
+        "list the compute services": 403,
+        "rename the server": 403,
+        "list all volumes": 403,
+        "rename the volume": 403,
+        "delete the network": 403,
+        "read the conductor's queue": 403,
+        "read another node's queue": 403,
+        "get a copy of the conductor's calls": 403,
+        "read Cinder's queue": 530,  # AMQP's NOT_ALLOWED, for the whole virtual host
+        "delete the volume": 202,
+    }
+    wait_for(lambda: alice(lambda c: all(each.id != volume for each in c.block_storage.volumes())), 120, "the deletion")
+    assert cloud.address(HELLO) in str(alice(lambda c: c.compute.get_server(server).addresses))
 
 
 def test_other_controllers_answer_while_an_api_loads(cloud: Cloud) -> None:

@@ -20,6 +20,9 @@ dangerous:
   tasks/openstack/nova/nodes/deregister.py:
     danger: Stops the services of a compute node, and deletes its records and allocations.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py]
+  tasks/openstack/nova/nodes/node_accounts.py:
+    danger: Revokes the accounts of a compute node.
+    tests: [tests/unit/openstack/nova/test_node_accounts.py, tests/unit/openstack/test_deploy.py]
   tasks/openstack/nova/capacity.py:
     danger: Decides whether a compute node may be interrupted.
     tests: [tests/unit/openstack/nova/test_compute_node.py]

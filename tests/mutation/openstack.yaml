@@ -284,10 +284,11 @@ dangerous:
     tests:
       - tests/unit/openstack/test_node_packages.py
   tasks/openstack/rabbitmq/user.py:
-    danger: Overwrites the password with which all services log in.
-    tests:
-      - tests/unit/openstack/service_setup/test_deploy_steps.py
-      - tests/unit/openstack/test_systems.py
+    danger: Overwrites the password with which all services log in, and deletes the users of compute nodes.
+    tests: [tests/unit/openstack/rabbitmq/test_rabbitmq_user.py, tests/unit/openstack/nova/test_node_accounts.py]
+  tasks/openstack/keystone/node_users.py:
+    danger: Overwrites the passwords of compute nodes, and deletes their users.
+    tests: [tests/unit/openstack/nova/test_node_accounts.py]
   tasks/openstack/keystone/register.py:
     danger: Overwrites the passwords of services.
     tests:

@@ -33,7 +33,7 @@ ORDER = """
 # The same for the files and folders of tasks/openstack, so that no two folders import each other.
 OPENSTACK = """
     conversion  verification  renew_certificates  backups  audit  upkeep  status  installation  deploy  service_setup  proxies
-    rabbitmq  packstack  ceilometer  gnocchi  horizon  octavia  nova  cinder  neutron  swift  keystone  firewall  existing
+    packstack  ceilometer  gnocchi  horizon  octavia  nova  rabbitmq  cinder  neutron  swift  keystone  firewall  existing
     ceph_access  mariadb  security  hosts  service_probe  api  config  topology  declared  services  ceph  settings
 """.split()  # noqa: SIM905  as ORDER
 ORDER[ORDER.index("tasks.ceph") : ORDER.index("tasks.ceph")] = [f"tasks.openstack.{name}" for name in OPENSTACK]

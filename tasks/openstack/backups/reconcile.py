@@ -35,6 +35,7 @@ from nornir_stack.tasks.openstack.backups.plan.ports import report_new_ports
 from nornir_stack.tasks.openstack.backups.records import read_records
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.deploy import databases_in_cluster
+from nornir_stack.tasks.openstack.keystone.node_users import limited_users
 from nornir_stack.tasks.openstack.keystone.register import service_entries
 from nornir_stack.tasks.openstack.services.cinder import CEPH_BACKEND
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF
@@ -83,7 +84,8 @@ def replace_passwords(task: Task) -> None:
     """Give the users of the services and the administrator their present passwords. Those in the backup may have leaked."""
     node, inventory = Node(task), task.nornir.inventory
     topology = get_topology(inventory)
-    passwords = {entry.name: topology.password(f"keystone {entry.name}").reveal() for entry in service_entries(inventory)}
+    users = [*(entry.name for entry in service_entries(inventory)), *limited_users(inventory)]
+    passwords = {user: topology.password(f"keystone {user}").reveal() for user in users}
     if _is_admin_password_in_use(inventory):
         passwords["admin"] = topology.admin_password.reveal()
     _run_program(node, "keystone", "write_keystone.py", {"passwords": passwords}, "replace the passwords of the backup")

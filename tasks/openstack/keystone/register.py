@@ -12,14 +12,14 @@ lazy from keystoneauth1.identity.v3 import Password
 from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, Result, join_words
 from nornir_stack.tasks.openstack.api.lookups import find_project, read_cloud
 from nornir_stack.tasks.openstack.keystone.endpoint_check import INTERFACES
+from nornir_stack.tasks.openstack.services.accounts import SERVICE_PROJECT
 from nornir_stack.tasks.openstack.services.swift import RESELLER_ROLE, SWIFT
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 
-PROJECT = "service"
 # Neutron lets only the role `service` bind ports for Nova since its release 2023.2. Older releases of Keystone do not have that role.
 ROLES = ("admin", "service")
 # Otherwise anybody could stop the cloud with five wrong passwords for the user nova.
-_NO_LOCKOUT = "ignore_lockout_failure_attempts"
+NO_LOCKOUT = "ignore_lockout_failure_attempts"
 
 
 @dataclass(frozen=True)
@@ -95,7 +95,10 @@ def register_services(task: Task) -> Result[tuple[str, ...]]:
             " `openstack user password set`."
         ) from None
     if not state.project:
-        cloud.change(f"create the project {PROJECT}", lambda c: c.identity.create_project(name=PROJECT, domain_id="default"))
+        cloud.change(
+            f"create the project {SERVICE_PROJECT}",
+            lambda c: c.identity.create_project(name=SERVICE_PROJECT, domain_id="default"),
+        )
     for name, user in state.lockable.items():
         cloud.change(f"exempt the user {name} from the lock-out", partial(_exempt, user=user), idempotent=True)
     for entry in entries:
@@ -114,7 +117,7 @@ def _set_user(cloud: OpenStackClient, topology: Topology, state: KeystoneState, 
     if name not in state.users:
         cloud.change(
             f"create the user {name}",
-            lambda c: c.identity.create_user(name=name, password=password, domain_id="default", options={_NO_LOCKOUT: True}),
+            lambda c: c.identity.create_user(name=name, password=password, domain_id="default", options={NO_LOCKOUT: True}),
         )
     elif name not in state.valid_logins:
         cloud.change(
@@ -124,18 +127,18 @@ def _set_user(cloud: OpenStackClient, topology: Topology, state: KeystoneState, 
         )
     if name not in state.authorized:
         cloud.change(
-            f"give the user {name} the roles {join_words(ROLES)} in the project {PROJECT}",
+            f"give the user {name} the roles {join_words(ROLES)} in the project {SERVICE_PROJECT}",
             lambda c: _grant(c, name),
             idempotent=True,
         )
 
 
 def _exempt(cloud: Any, *, user: str) -> None:
-    cloud.identity.update_user(user, options={_NO_LOCKOUT: True})
+    cloud.identity.update_user(user, options={NO_LOCKOUT: True})
 
 
 def _grant(cloud: Any, name: str) -> None:
-    project, user = find_project(cloud, PROJECT), cloud.identity.find_user(name)
+    project, user = find_project(cloud, SERVICE_PROJECT), cloud.identity.find_user(name)
     for role in _roles(cloud):
         cloud.identity.assign_project_role_to_user(project, user, role)
 
@@ -163,7 +166,7 @@ def _create_endpoint(cloud: Any, *, service: str, interface: str, region: str, u
 
 def _read_state(cloud: Any, topology: Topology, entries: tuple[ServiceEntry, ...]) -> KeystoneState:
     identity = cloud.identity
-    project = find_project(cloud, PROJECT)
+    project = find_project(cloud, SERVICE_PROJECT)
     accounts = [user for user in identity.users() if user.domain_id == "default"]
     users = {user.name: user.id for user in accounts}
     own = {cloud.current_user_id, *(users.get(entry.name) for entry in entries)}
@@ -178,7 +181,7 @@ def _read_state(cloud: Any, topology: Topology, entries: tuple[ServiceEntry, ...
     return KeystoneState(
         project=project.id if project else "",
         users=users,
-        valid_logins=frozenset(one.name for one in entries if one.name in users and _can_log_in(cloud, topology, one.name)),
+        valid_logins=frozenset(one.name for one in entries if one.name in users and can_log_in(cloud, topology, one.name)),
         authorized=authorized,
         services={name: service for service, name in services.items()},
         endpoints=frozenset(
@@ -187,11 +190,11 @@ def _read_state(cloud: Any, topology: Topology, entries: tuple[ServiceEntry, ...
             if each.region_id == topology.region and each.service_id in services
         ),
         has_reseller_role=identity.find_role(RESELLER_ROLE) is not None,
-        lockable={user.name: user.id for user in accounts if user.id in own and not (user.options or {}).get(_NO_LOCKOUT)},
+        lockable={user.name: user.id for user in accounts if user.id in own and not (user.options or {}).get(NO_LOCKOUT)},
     )
 
 
-def _can_log_in(cloud: Any, topology: Topology, user: str) -> bool:
+def can_log_in(cloud: Any, topology: Topology, user: str) -> bool:
     """Return whether the user can log in with the declared password. Keystone does not reveal the stored one."""
     login = Password(
         f"{topology.keystone_url}/v3",

@@ -84,7 +84,7 @@ def network_node(task: Task) -> None:
             node.run_task(metadata_agent)
         return
     configuration = neutron.agent_configuration(
-        topology,
+        topology if network else topology.for_compute_node(node.name),
         address_of(task.host),
         kernel=kernel.ok,
         network=network,

@@ -27,6 +27,7 @@ from nornir_stack.tasks.openstack.nova.nodes.migrate import (
 )
 from nornir_stack.tasks.openstack.nova.nodes.migration_access import migration_access
 from nornir_stack.tasks.openstack.nova.nodes.migration_check import probe_migration
+from nornir_stack.tasks.openstack.nova.nodes.node_accounts import give_accounts, revoke_accounts
 from nornir_stack.tasks.openstack.nova.nodes.node_rules import (
     EvacuationApproval,
     controller_probe_blockers,
@@ -90,6 +91,7 @@ def add_node(run: Run, *, node: str) -> None:
         others = [other.host for other in nodes.nodes if other.up and other.host != node and other.host in nodes.declared]
         down = [host for host in nodes.declared if host not in (node, *others)]
         run.include(deploy_firewall(lost=[*down, *dead]))
+        give_accounts(run, controllers, node)
         run.stage("names", [system.hosts_file], hosts(node))  # it reaches the services by the name of the virtual IP
         run.stage("CA", [trust_authority], hosts(node))
         run.stage("network", [network_node], hosts(node))
@@ -190,7 +192,7 @@ def evacuate_node(run: Run, *, node: str, fenced: str = "", instances: Sequence[
 
 @chain("nova.remove_node", hosts=CLOUD, needs=[OpenStackClient])
 def remove_node(run: Run, *, node: str, fenced: str = "") -> None:
-    """Stop the services of a drained or evacuated compute node, and delete its records in Nova, Placement and Neutron.
+    """Stop the services of a drained or evacuated compute node, and delete its accounts and its records in Nova, Placement and Neutron.
 
     Args:
         node: The compute node.
@@ -201,6 +203,7 @@ def remove_node(run: Run, *, node: str, fenced: str = "") -> None:
     if not fenced:
         run.stage("stop services", [stop_compute_services], hosts(node))
     run.stage("delete records", [bind(deregister_node, node=node)], CLOUD)
+    revoke_accounts(run, node)
 
 
 @chain("nova.replace_node", hosts=CLOUD, needs=[OpenStackClient])

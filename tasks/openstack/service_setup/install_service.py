@@ -15,6 +15,7 @@ from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_netwo
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_CLIENTS, write_client_certificate
 from nornir_stack.tasks.openstack.neutron.ovn_sync import rebuild_networks
 from nornir_stack.tasks.openstack.proxies.haproxy import START_OPTIONS
+from nornir_stack.tasks.openstack.security.node_policies import write_policy
 from nornir_stack.tasks.openstack.service_setup.first_start import PREPARE
 from nornir_stack.tasks.openstack.service_setup.standby import follow_virtual_ip
 from nornir_stack.tasks.openstack.services.registry import SERVICES
@@ -47,6 +48,7 @@ def deploy_service(task: Task, *, service: str) -> None:
     for path, content in wanted.own_files.items():  # first, because options may name them
         node.make_directory(path.rpartition("/")[0])
         write_own_file(node, path, content)
+    write_policy(node, service)
     configuration = with_defaults(node, with_host_name(node, wanted.configuration(topology)), wanted.defaults)
     for path, sections in configuration.items():
         edit_config(node, path, sections, own_files=wanted.own_files)

@@ -18,7 +18,7 @@ sinks:
 
 
 def ceilometer_configuration(topology: TopologyValues) -> Files:
-    """Return the options of ceilometer.conf, which are the same on all hosts."""
+    """Return the options of ceilometer.conf. On compute nodes, only the logins differ."""
     return {
         CEILOMETER_CONF: {
             "DEFAULT": {"transport_url": topology.transport_url},

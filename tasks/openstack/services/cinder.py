@@ -57,7 +57,7 @@ def _common(topology: TopologyValues, address: str) -> dict[str, Section]:
     return {
         "DEFAULT": {
             "my_ip": address,
-            "transport_url": topology.transport_url,
+            "transport_url": topology.private_transport_url,
             "auth_strategy": "keystone",
             "glance_api_servers": f"https://{topology.internal_host}:9292",
             "glance_ca_certificates_file": AUTHORITY,

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from nornir_stack.tasks.openstack.services.accounts import DELEGATE, NODE_PROJECT, SERVICE_PROJECT
 from nornir_stack.tasks.openstack.services.service import CatalogEntry, Section
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 from nornir_stack.tasks.openstack.settings import Value
@@ -22,13 +23,15 @@ CACHE_RETRY_SECONDS = 2
 
 
 def keystone_login(topology: TopologyValues, user: str) -> dict[str, Value]:
-    """Return the options by which a service logs in to Keystone (keystoneauth)."""
+    """Return the options by which a service logs in to Keystone (keystoneauth). On a compute node, all log in as that node."""
+    is_limited = topology.node_account or user == DELEGATE
+    user = topology.node_account or user
     return {
         "auth_url": topology.keystone_url,
         "auth_type": "password",
         "project_domain_name": "Default",
         "user_domain_name": "Default",
-        "project_name": "service",
+        "project_name": NODE_PROJECT if is_limited else SERVICE_PROJECT,
         "username": user,
         "password": topology.password(f"keystone {user}"),
         "region_name": topology.region,

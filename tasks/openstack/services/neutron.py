@@ -5,6 +5,7 @@ Neutron needs no purge: it deletes rows immediately.
 
 from collections.abc import Sequence
 
+from nornir_stack.tasks.openstack.services.accounts import DELEGATE
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,
     BEHIND_PROXY,
@@ -158,7 +159,7 @@ def _configuration(topology: TopologyValues) -> Files:
             },
             "database": {"connection": topology.database_url("neutron")},
             "keystone_authtoken": authtoken(topology, "neutron", _API),
-            "nova": {**keystone_login(topology, "neutron"), "endpoint_type": "internal"},
+            "nova": {**keystone_login(topology, DELEGATE), "endpoint_type": "internal"},
             # With OVN, Neutron tells Placement of each deleted network. Without a login it writes a traceback to its log.
             "placement": {**keystone_login(topology, "neutron"), "endpoint_type": "internal"},
             **BEHIND_PROXY,

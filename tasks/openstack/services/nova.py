@@ -2,6 +2,7 @@
 
 from nornir_stack.tasks.ceph.door import CEPH_CONF, CEPH_FULL_RATIO
 from nornir_stack.tasks.openstack.ceph import pools
+from nornir_stack.tasks.openstack.services.accounts import DELEGATE
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,
     BEHIND_PROXY,
@@ -90,10 +91,9 @@ def _common(topology: TopologyValues, address: str) -> dict[str, Section]:
         # Neutron gives instances their domain. Nova's own, `novalocal`, does not resolve.
         "api": {"auth_strategy": "keystone", "dhcp_domain": ""},
         "glance": {"api_servers": f"https://{topology.internal_host}:9292", "cafile": AUTHORITY},
-        # Always as Nova, so that a compute node has no password of another service.
         "placement": keystone_login(topology, "nova"),
         "neutron": keystone_login(topology, "nova"),
-        "service_user": {**keystone_login(topology, "nova"), "send_service_user_token": True, "region_name": None},
+        "service_user": {**keystone_login(topology, DELEGATE), "send_service_user_token": True, "region_name": None},
         **({"cinder": volumes} if topology.has_volumes else {}),
         **console_options(topology.console, address),
         **messaging(topology),
@@ -127,7 +127,7 @@ def compute_configuration(
     """Return the options of a compute node.
 
     Args:
-        topology: The cloud.
+        topology: The cloud, from `Topology.for_compute_node`.
         address: The address of the compute node.
         reserved_memory: Bytes that instances cannot use. 0: Nova's default, 512 MiB.
         resume: Instances start again after a power cut. False leaves this to nova.conf.

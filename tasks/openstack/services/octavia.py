@@ -26,7 +26,7 @@ OVN_PACKAGES = ("octavia-driver-agent", "python3-ovn-octavia-provider")
 def _configuration(topology: TopologyValues) -> Files:
     return {
         "/etc/octavia/octavia.conf": {
-            "DEFAULT": {"transport_url": topology.transport_url},
+            "DEFAULT": {"transport_url": topology.private_transport_url},
             "database": {"connection": topology.database_url("octavia")},
             "oslo_messaging": {"topic": "octavia_prov"},
             "keystone_authtoken": authtoken(topology, "octavia", _API),

@@ -6,6 +6,7 @@ from typing import Literal
 
 from nornir_stack import Secret
 from nornir_stack.tasks.keys.door import derive_from_secret, derive_lasting
+from nornir_stack.tasks.openstack.services.accounts import MESSAGES_USER, PRIVATE_VHOST
 from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate
 
 MEMCACHED_PORT, RABBITMQ_TLS_PORT = 11211, 5671
@@ -90,6 +91,7 @@ class TopologyValues:
         virtual_ips: Where clients reach the services. The APIs themselves listen at the loopback address, behind HAProxy.
         ceph: None: images and the disks of instances are files, and volumes are on the volume nodes.
         has_swift: A storage node has devices for Swift.
+        node_account: The user of a compute node, which takes the place of all users of services. Empty on a controller.
     """
 
     controller: str
@@ -111,6 +113,7 @@ class TopologyValues:
     ceph: CephStorage | None = None
     has_swift: bool = False
     controllers: Mapping[str, str] = field(default_factory=dict)
+    node_account: str = ""
 
     @property
     def is_redundant(self) -> bool:
@@ -169,8 +172,18 @@ class TopologyValues:
     @property
     def transport_url(self) -> Secret:
         """The URL of RabbitMQ with its password."""
-        password = self.password("messages").reveal()
-        return Secret(literal=f"rabbit://openstack:{password}@{self.internal_host}:{RABBITMQ_TLS_PORT}/")
+        user = self.node_account or MESSAGES_USER
+        password = self.messages_password(user).reveal()
+        return Secret(literal=f"rabbit://{user}:{password}@{self.internal_host}:{RABBITMQ_TLS_PORT}/")
+
+    @property
+    def private_transport_url(self) -> Secret:
+        """The same for the virtual host that compute nodes cannot open."""
+        return Secret(literal=self.transport_url.reveal() + PRIVATE_VHOST)
+
+    def messages_password(self, user: str) -> Secret:
+        """Return the password of a user of RabbitMQ."""
+        return self.password("messages" if user == MESSAGES_USER else f"messages {user}")
 
     def password(self, purpose: str) -> Secret:
         """Return the password for a purpose, such as `database nova`. The same purpose always gives the same password."""

@@ -109,8 +109,8 @@ def test_no_client_names_the_controller(demo: Demo) -> None:
         assert [line for line in enter(demo.lab, host, search).splitlines() if not OWN_ADDRESS.match(line)] == []
     cells = enter(demo.lab, "control1", "nova-manage cell_v2 list_cells")
     assert (INTERNAL_NAME in cells, CONTROLLER in cells) == (True, False)
-    queues = enter(demo.lab, "control1", "rabbitmqctl -q --no-table-headers list_queues type </dev/null")
-    assert set(queues.split()) == {"quorum"}
+    list_types = 'for vhost in / services; do rabbitmqctl -q --no-table-headers list_queues -p "$vhost" type </dev/null; done'
+    assert set(enter(demo.lab, "control1", list_types).split()) == {"quorum"}
 
     trust = ssl.create_default_context(cafile=demo.home / INVENTORY / "access/ca.pem")
     for port in (443, 8443):

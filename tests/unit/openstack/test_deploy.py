@@ -35,7 +35,7 @@ TASKS = """databases deploy_service https_site check_client register_services fi
 prepare_storage storage_node volume_node network_node compute_node discover_hosts deploy_horizon"""
 READS = """rabbitmq node_packages record_secret protect_files agent_status cinder_status trust_authority write_access_files
 api_proxy prepare_rabbitmq prepare_ovn open_ovn_databases trust_database set_tcp_keepalive read_database_authority
-record_secret_time"""
+record_secret_time register_nodes"""
 CHECKS = "agent_problems volume_service_problems"
 DEVICES = ("10.0.0.6", "10.0.0.7")
 WHOLE = {"storage": ["st1"], "compute": ["n1"], "network": ["n1"]}
@@ -125,6 +125,32 @@ def test_no_service_starts_without_its_user_in_rabbitmq(whole: Cloud, monkeypatc
     monkeypatch.setattr(steps, "rabbitmq", rabbitmq)
     assert "RabbitMQ is down" in reasons(whole.site.run(deploy()))
     assert whole.site.changes[-1] == "cloud1: register_services"
+
+
+def test_a_node_gets_no_login_that_a_limited_run_cannot_create(whole: Cloud) -> None:
+    """A node that has its login already may be deployed alone."""
+    whole.site.nr.inventory.hosts["cloud1"].data["skip"] = "later"
+    whole.site["n1"].files["/etc/nova/nova.conf"] = "[service_user]\nusername = nova\n"
+    assert "n1 needs new accounts first, but this run leaves out cloud1" in whole.site.refusal(deploy())
+    whole.site["n1"].files["/etc/nova/nova.conf"] = "[service_user]\nusername = compute-node.n1\n"
+    whole.site.run(deploy())
+    assert "ctl: databases" in whole.site.changes
+
+
+def test_a_controller_gets_no_login_that_a_limited_run_cannot_create(whole: Cloud) -> None:
+    for name in ("cloud1", "n1"):
+        whole.site.nr.inventory.hosts[name].data["skip"] = "later"
+    whole.site["ctl"].files["/etc/nova/nova.conf"] = "[service_user]\nusername = nova\n"
+    assert "ctl needs new accounts first, but this run leaves out cloud1" in whole.site.refusal(deploy())
+    whole.site["ctl"].files["/etc/nova/nova.conf"] = "[service_user]\nusername = nova-delegate\n"
+    whole.site.run(deploy())
+    assert "ctl: databases" in whole.site.changes
+
+
+def test_the_nodes_have_their_users_before_nova_starts(whole: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(steps, "register_nodes", note_task("register_nodes"))
+    assert whole.site.run(deploy()).ok
+    assert whole.site.changes.index("cloud1: register_nodes") < whole.site.changes.index("ctl: deploy_service nova")
 
 
 def test_a_small_cloud_gets_only_its_services(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -78,6 +78,20 @@ def test_only_new_controllers_get_keys(site: Site, monkeypatch: pytest.MonkeyPat
     assert site.changes == ["control2: keys", "control3: keys", *(f"control{number}: deploy keystone" for number in (2, 3, 1))]
 
 
+def test_all_controllers_have_the_policies_before_a_service_restarts(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise the Nova of another controller would refuse the events of the first Neutron."""
+
+    @chain("apis", hosts=CONTROLLER)
+    def deploy_apis(run: Run) -> None:
+        steps._deploy_apis(run, get_topology(run.inventory), ["control2"], 1)
+
+    monkeypatch.setattr(steps, "node_policies", note_task("policies"))
+    monkeypatch.setattr(steps, "deploy_service", note_task("deploy"))
+    monkeypatch.setattr(steps, "_apis_answer", lambda *_: None)
+    assert reasons(site.run(deploy_apis())) == ""
+    assert sorted(site.changes[:3]) == [f"control{number}: policies" for number in (1, 2, 3)]
+
+
 def test_all_controllers_trust_the_database_before_it_has_their_users(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """Nothing changes without its CA. They all get short keepalives, too."""
     controllers = CONTROLLER.resolve(site.nr.inventory)

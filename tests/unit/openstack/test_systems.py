@@ -136,6 +136,7 @@ def test_a_drained_node_of_an_older_cloud_returns_without_an_installation(
     monkeypatch.setattr(system, "hosts_file", note_task("hosts_file"))
     for name in ("trust_authority", "network_node", "compute_node", "discover_hosts", "enable_node"):
         monkeypatch.setattr(nodes, name, note_task(name))
+    monkeypatch.setattr(nodes, "give_accounts", lambda *_: None)
     monkeypatch.setattr(nodes, "agent_status", lambda task: Node(task).result(()))
     monkeypatch.setattr(nodes, "agent_problems", lambda *_, **__: [])
     site = with_debian_12(scripted, *old)

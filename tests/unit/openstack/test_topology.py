@@ -177,7 +177,7 @@ def test_neutron_notifies_nova_of_its_ports() -> None:
     """Otherwise an instance waits five minutes for its port."""
     made = configuration("neutron", get_topology(inventory()))
     assert made["neutron.conf DEFAULT notify_nova_on_port_status_changes"] == "True"
-    assert made["neutron.conf nova username"] == "neutron"
+    assert made["neutron.conf nova username"] == "nova-delegate"
 
 
 def test_a_compute_nodes_console_is_its_own() -> None:

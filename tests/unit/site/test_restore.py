@@ -328,7 +328,8 @@ def test_the_passwords_of_the_backup_never_work_again(cloud: SavedCloud, is_in_u
         inventory.hosts["shop"].connection_options["openstack"].extras["password"] = Secret(literal="a later password")
     assert cloud.site.run(site.restore()).ok
     passwords, topology = request_of(cloud, "write_keystone.py")["passwords"], get_topology(inventory)
-    assert passwords["nova"] == topology.password("keystone nova").reveal()
+    for user in ("nova", "nova-delegate", "compute-node.host1"):
+        assert passwords[user] == topology.password(f"keystone {user}").reveal()
     assert passwords.get("admin") == (topology.admin_password.reveal() if is_in_use else None)
 
 

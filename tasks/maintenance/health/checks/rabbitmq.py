@@ -57,10 +57,15 @@ def _format_alarm(alarm: Any) -> str:
 
 
 def _parse_queues(text: str) -> tuple[Queue, ...]:
-    try:
-        rows = json.loads(text)
-    except ValueError:
-        return ()
+    """Parse one list for each virtual host."""
+    rows = []
+    while text := text.lstrip():
+        try:
+            queues, end = json.JSONDecoder().raw_decode(text)
+        except ValueError:
+            break
+        rows += queues
+        text = text[end:]
     found = [Queue(str(row.get("name")), int(row.get("messages") or 0), int(row.get("consumers") or 0)) for row in rows]
     return tuple(sorted(found, key=lambda queue: -queue.messages)[:_MAX_QUEUES])
 
@@ -86,7 +91,10 @@ RABBITMQ = HealthCheck(
     script="""\
 systemctl is-active --quiet rabbitmq-server.service || exit
 echo active; limit 40 rabbitmqctl -q --formatter json cluster_status
-section queues; ask 40 rabbitmqctl -q --formatter json list_queues name messages consumers""",
+section queues
+ask 40 rabbitmqctl -q --no-table-headers list_vhosts | while IFS= read -r vhost; do
+    ask 40 rabbitmqctl -q --formatter json list_queues --vhost "$vhost" name messages consumers
+done""",
     parse=lambda sections: parse_rabbitmq(sections["rabbitmq"], sections["queues"]),
     find_problems=rabbitmq_problems,
 )

@@ -77,7 +77,7 @@ def compute_node(task: Task) -> None:
     """
     node = Node(task)
     require_debian_13(node)
-    topology = get_topology(task.nornir.inventory)
+    topology = get_topology(task.nornir.inventory).for_compute_node(node.name)
     require_node_driver(node, topology.network_driver)
     # With the options of its package, nova-compute would wait for a RabbitMQ on this host until systemd ends it.
     system.packages(task, present=(*nova.COMPUTE_PACKAGES, *neutron.COMPUTE_PACKAGES[topology.network_driver]), no_start=True)

@@ -314,8 +314,8 @@ def test_rabbitmq() -> None:
         "running_nodes": ["rabbit@c1"],
         "partitions": {"rabbit@c1": ["rabbit@c2"]},
     }
-    queues = [{"name": "q", "messages": 5, "consumers": 1}, {"name": "notifications.info", "messages": 90, "consumers": 0}]
-    assert parse_rabbitmq(json.dumps(status), json.dumps(queues)) == RabbitMq(
+    vhosts = [[{"name": "q", "messages": 5, "consumers": 1}], [{"name": "notifications.info", "messages": 90, "consumers": 0}]]
+    assert parse_rabbitmq(json.dumps(status), "\n".join(map(json.dumps, vhosts))) == RabbitMq(
         "",
         ("disk on rabbit@c1",),
         ("rabbit@c1 has no connection to rabbit@c2",),

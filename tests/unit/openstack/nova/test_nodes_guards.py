@@ -45,6 +45,13 @@ FENCE = ["cloud1: declare n1 down", "cloud1: disable n1"]
 DELETE_RECORDS = ["cloud1: delete nova-compute of n1 in Nova", "cloud1: delete neutron-openvswitch-agent of n1 in Neutron"]
 
 
+@pytest.fixture(autouse=True)
+def _without_accounts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """test_node_accounts.py has their tests."""
+    monkeypatch.setattr(nodes, "give_accounts", lambda *_: None)
+    monkeypatch.setattr(nodes, "revoke_accounts", lambda *_: None)
+
+
 @pytest.fixture
 def cloud(monkeypatch: pytest.MonkeyPatch) -> ComputeCloud:
     cloud = ComputeCloud(monkeypatch)

@@ -1,37 +1,114 @@
-"""The check of RabbitMQ's user, with a stand-in for rabbitmqctl."""
+"""The users of RabbitMQ, and what a compute node may do there."""
 
-from __future__ import annotations
-
-import subprocess
-from typing import TYPE_CHECKING
+import re
 
 import pytest
 
-from nornir_stack.tasks.openstack.rabbitmq import user as rabbitmq
+from nornir_stack import hosts
+from nornir_stack.tasks.openstack.rabbitmq.permissions import node_bindings, node_permissions
+from nornir_stack.tasks.openstack.rabbitmq.user import rabbitmq
+from tests.unit.openstack.cloud_hosts import cloud_fleet
+from tests.unit.openstack.rabbitmq.broker import Broker
 
-if TYPE_CHECKING:
-    from pathlib import Path
+RANDOM = "0f" * 16
+NODE = "compute-node.n1"
+
+
+@pytest.fixture
+def site(scripted):
+    return scripted(cloud_fleet({"controller": ["c1"], "compute": ["c1", "n1"]}))
+
+
+@pytest.fixture
+def broker(site):
+    broker = Broker(site["c1"])
+    assert site.run(rabbitmq, on=hosts("c1")).ok
+    return broker
+
+
+def run_again(site):
+    site.changes.clear()
+    assert site.run(rabbitmq, on=hosts("c1")).ok
+    return site.changes
+
+
+def test_only_the_services_reach_both_virtual_hosts(site, broker):
+    """guest is gone, a controller needs no user of its own, and a second run changes nothing."""
+    assert set(broker.hashes) == {"openstack", NODE}
+    assert set(broker.permissions) == {("openstack", "/"), ("openstack", "services"), (NODE, "/")}
+    assert run_again(site) == []
+
+
+@pytest.mark.usefixtures("broker")
+def test_a_node_never_has_permissions_without_the_limits_of_its_topics(site):
+    changes = [change for change in site.changes if NODE in change]
+    assert "the topics of" in changes[-2]
+    assert "the permissions of" in changes[-1]
+
+
+def test_only_what_differs_is_set_again(site, broker):
+    """A run was interrupted, or the secret has changed."""
+    broker.set_password(NODE, "an old one")
+    broker.permissions["openstack", "/"]["read"] = "^x"
+    del broker.topics[NODE, "nova"]
+    assert run_again(site) == [
+        "c1: the permissions of openstack in the virtual host /",
+        f"c1: the user {NODE} of RabbitMQ",
+        f"c1: the topics of {NODE} in the exchange nova",
+    ]
+
+
+def test_the_user_of_a_former_node_is_deleted(site, broker):
+    """The operator's users stay, also guest with another password."""
+    for user in ("compute-node.gone", "monitoring", "guest"):
+        broker.set_password(user, "a word")
+    assert run_again(site) == ["c1: delete the user compute-node.gone of RabbitMQ"]
 
 
 @pytest.mark.parametrize(
-    ("word", "given", "right"),
+    ("name", "rights"),
     [
-        ("the-word", "/\\t.*\\t.*\\t.*", True),
-        ("another", "/\\t.*\\t.*\\t.*", False),
-        ("the-word", "", False),
-        ("the-word", "/\\t^x\\t.*\\t.*", False),
+        ("nova", "configure write read"),
+        ("compute", "configure write read"),
+        ("compute.n1.lan", "configure write read"),
+        (f"compute_fanout_{RANDOM}", "configure write read"),
+        (f"reply_{RANDOM}", "configure write read"),
+        ("scheduler_fanout", "configure write"),
+        ("notifications.sample", "configure write"),
+        ("amq.default", "write"),
+        ("compute.n1xlan", ""),
+        ("compute.n1.lan2", ""),
+        ("conductor", ""),
+        (f"conductor_fanout_{RANDOM}", ""),
+        (f"scheduler_fanout_{RANDOM}", ""),
+        ("neutron", ""),
+        ("q-plugin", ""),
     ],
 )
-@pytest.mark.parametrize("has_guest", [False, True])
-def test_permissions_of_the_rabbitmq_user(word: str, given: str, right: bool, has_guest: bool, tmp_path: Path) -> None:
-    """After an interrupted run the user may have its password, but no permissions yet. Or guest can still log in."""
-    rabbitmqctl = f"""#!/bin/sh
-case $* in "authenticate_user openstack") read -r word; [ "$word" = the-word ];;
-"authenticate_user guest") {"true" if has_guest else "false"};;
-*list_user_permissions*) printf '{given}\\n';; esac
-"""
-    (tmp_path / "rabbitmqctl").write_text(rabbitmqctl)
-    (tmp_path / "rabbitmqctl").chmod(0o755)
-    env = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
-    done = subprocess.run(["/bin/sh", "-c", rabbitmq._CHECK_USER], env=env, input=f"{word}\n", text=True, check=False)
-    assert (done.returncode == 0) is (right and not has_guest)
+def test_the_exchanges_and_queues_of_a_node(name, rights):
+    permissions = vars(node_permissions("n1.lan", has_ovs_agent=False))
+    assert [right for right, pattern in permissions.items() if re.search(pattern, name)] == rights.split()
+
+
+@pytest.mark.parametrize(
+    ("name", "is_readable"),
+    [
+        ("neutron", True),
+        ("q-agent-notifier-security_group-update.n1", True),
+        ("q-agent-notifier-l2population-update.n1.n1", True),
+        (f"neutron-vo-Port-1.10_fanout_{RANDOM}", True),
+        ("q-agent-notifier-port-update.n2", False),
+        ("q-plugin", False),
+        ("l3_agent", False),
+    ],
+)
+def test_the_queues_of_the_agent_of_open_vswitch(name, is_readable):
+    assert bool(re.search(node_permissions("n1", has_ovs_agent=True).read, name)) == is_readable
+
+
+@pytest.mark.parametrize(
+    "key", ["#", "*", "compute.*", "compute.n2", "conductor", "q-plugin", "q-agent-notifier-port-update.#"]
+)
+def test_a_node_gets_no_copies_of_other_calls(key):
+    for pattern in node_bindings("n1", has_ovs_agent=True).values():
+        assert not re.search(pattern, key)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pymysql
 import pytest
+import yaml
 from keystoneauth1.exceptions.connection import SSLError
 
 from nornir_stack import ConnectError, Node, bind, hosts
@@ -18,7 +19,7 @@ from nornir_stack.tasks.openstack.keystone.register import register_services
 from nornir_stack.tasks.openstack.mariadb import databases as databases_module
 from nornir_stack.tasks.openstack.mariadb.databases import databases, read_database_authority
 from nornir_stack.tasks.openstack.proxies.https import check_client, https_site
-from nornir_stack.tasks.openstack.rabbitmq.user import rabbitmq
+from nornir_stack.tasks.openstack.security.node_policies import POLICIES, policy_file
 from nornir_stack.tasks.openstack.service_setup import first_start
 from nornir_stack.tasks.openstack.service_setup.install_service import deploy_service
 from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
@@ -27,7 +28,7 @@ from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.topology import get_topology
 from tests.unit.maintenance.models import Systemd, set_host_name
 from tests.unit.openstack.scripted_cloud import Cloud
-from tests.unit.scripted import Reply, reasons
+from tests.unit.scripted import reasons
 from tests.unit.system.models import Apt
 
 if TYPE_CHECKING:
@@ -244,12 +245,10 @@ def test_a_member_without_a_ca_is_refused(scripted: Script, monkeypatch: pytest.
     assert "Run galera.enable_tls" in site.refusal(read_database_authority, on=hosts("ctl"))
 
 
-@pytest.mark.parametrize(("exit_code", "changes"), [(0, []), (1, ["ctl: the user openstack of RabbitMQ, in place of guest"])])
-def test_only_a_wrong_user_of_rabbitmq_changes(controller: Controller, exit_code: int, changes: list[str]) -> None:
-    """The server does not restart."""
-    controller.host.answer("check the user openstack", Reply(exit_code=exit_code))
-    assert controller.run(rabbitmq).ok
-    assert controller.site.changes == changes
+@pytest.mark.parametrize("service", ["nova", "neutron"])
+def test_a_service_gets_its_rules_for_compute_nodes(controller: Controller, service: str) -> None:
+    controller.commands(service)
+    assert yaml.safe_load(controller.host.files[policy_file(service)]) == POLICIES[service]
 
 
 @pytest.mark.parametrize("has_module", [True, False])
@@ -285,11 +284,11 @@ def test_registered_services_keep_their_endpoints(
         cloud.add_endpoint(service_id="swift", interface=interface, url="https://moved")
     identity = cloud.api.identity
     identity.users.return_value = [
-        SimpleNamespace(name="swift", id="u", domain_id="default", options={register._NO_LOCKOUT: True})
+        SimpleNamespace(name="swift", id="u", domain_id="default", options={register.NO_LOCKOUT: True})
     ]
     identity.find_role.return_value = SimpleNamespace(id="r")
     identity.role_assignments.return_value = [SimpleNamespace(user={"id": "u"}, role={"id": "r"})]
-    monkeypatch.setattr(register, "_can_log_in", lambda *_: can_log_in)
+    monkeypatch.setattr(register, "can_log_in", lambda *_: can_log_in)
     assert cloud.site.run(register_services, on=hosts("cloud1")).ok
     assert cloud.site.changes == changes
 
@@ -317,7 +316,7 @@ def test_strangers_cannot_lock_out_the_services_or_the_library(scripted: Script,
         SimpleNamespace(name=name, id=name, domain_id="default", options={}) for name in names
     ]
     cloud.api.identity.role_assignments.return_value = []
-    monkeypatch.setattr(register, "_can_log_in", lambda *_: True)
+    monkeypatch.setattr(register, "can_log_in", lambda *_: True)
     cloud.site.run(register_services, on=hosts("cloud1"))
     calls = [(call.args, call.kwargs) for call in cloud.api.identity.update_user.call_args_list]
     assert calls == [((name,), {"options": {"ignore_lockout_failure_attempts": True}}) for name in names[:2]]
