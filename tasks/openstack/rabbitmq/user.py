@@ -102,10 +102,26 @@ def _set_password(node: Node, account: Account, present: Definitions) -> None:
     password = account.password.reveal()
     if present.accepts(account.name, password):
         return
-    verb = "change_password" if account.name in present.hashes else "add_user"
+    verb = "add_user"
+    if account.name in present.hashes:
+        _lock_out(node, account.name)
+        verb = "change_password"
     # Debian 13's wrapper passes stdin on only if there are two arguments, so there is no --quiet.
     change = command("rabbitmqctl", verb, account.name, stdin=Secret(literal=f"{password}\n"))
     node.change(change, description=f"the user {account.name} of RabbitMQ")
+
+
+def _lock_out(node: Node, name: str) -> None:
+    """End the old password, and the connections that it has opened. RabbitMQ checks a password only at the login.
+
+    This comes before the new password, so that the next run repeats it after an interruption.
+    """
+    node.change(*_CONTROL, "clear_password", name, description=f"end the old password of {name}", idempotent=True)
+    node.change(
+        *(*_CONTROL, "close_all_user_connections", name, "the password has changed"),
+        description=f"close the connections of {name}",
+        idempotent=True,
+    )
 
 
 def _set_permissions(node: Node, account: Account, present: Definitions) -> None:

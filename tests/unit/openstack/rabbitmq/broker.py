@@ -18,6 +18,7 @@ class Broker:
     def __init__(self, host: ScriptedHost) -> None:
         self.vhosts = ["/"]
         self.hashes = {"guest": GUEST}
+        self.connected: set[str] = set()
         self.permissions: dict[tuple[str, str], dict[str, str]] = {}
         self.topics: dict[tuple[str, str], dict[str, str]] = {}
         host.answer("rabbitmqctl", self._change)
@@ -34,6 +35,10 @@ class Broker:
             case ["add_user" | "change_password" as verb, user]:
                 assert (user in self.hashes) == (verb == "change_password")
                 self.set_password(user, reveal(command.stdin).decode().strip())
+            case ["clear_password", user]:
+                self.hashes[user] = ""
+            case ["close_all_user_connections", user, _]:
+                self.connected.discard(user)
             case ["delete_user", user]:
                 del self.hashes[user]
             case ["set_permissions", "--vhost", vhost, user, configure, write, read]:

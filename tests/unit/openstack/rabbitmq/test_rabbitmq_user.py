@@ -53,9 +53,23 @@ def test_only_what_differs_is_set_again(site, broker):
     del broker.topics[NODE, "nova"]
     assert run_again(site) == [
         "c1: the permissions of openstack in the virtual host /",
+        f"c1: end the old password of {NODE}",
+        f"c1: close the connections of {NODE}",
         f"c1: the user {NODE} of RabbitMQ",
         f"c1: the topics of {NODE} in the exchange nova",
     ]
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_no_connection_outlives_its_password(site, broker, is_interrupted):
+    """An interrupted run has left the user without a password. The connections of other users stay."""
+    broker.set_password("openstack", "an old one")
+    if is_interrupted:
+        broker.hashes["openstack"] = ""
+    broker.connected = {"openstack", NODE}
+    run_again(site)
+    assert broker.connected == {NODE}
+    assert run_again(site) == []
 
 
 def test_the_user_of_a_former_node_is_deleted(site, broker):
