@@ -35,6 +35,7 @@ from nornir_stack.tasks.openstack.neutron.ovn_sync import finish_ovn_rebuild
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.nodes.node_accounts import refuse_missing_accounts
 from nornir_stack.tasks.openstack.proxies.access_files import write_access_files
+from nornir_stack.tasks.openstack.proxies.cache import require_cache_tls
 from nornir_stack.tasks.openstack.proxies.haproxy import api_proxy
 from nornir_stack.tasks.openstack.proxies.https import (
     SiteNames,
@@ -137,6 +138,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
     if horizon:
         page_answers = Check(login_page_status, login_page_problems, CONTROLLER, timeout=120)
         take_turns(run, "horizon", deploy_horizon, order, after=page_answers)
+    run.stage("cache", [bind(require_cache_tls, horizon=horizon)], CONTROLLER)
     run.stage("permissions", [protect_files], OPENSTACK_HOSTS)
     run.include(check_endpoints())
     retire_old_users(run)

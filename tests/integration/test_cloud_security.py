@@ -95,7 +95,7 @@ def test_a_stopped_part_of_ovn_starts_again(cloud: Cloud) -> None:
 
 
 def assert_only_https(cloud: Cloud, instance: str) -> None:
-    closed = {INTERNAL_ADDRESS: (3306, 5000, 5671, 8775, 11211), 12: (4369, 6200, 6642), 11: (3300,), PUBLIC_ADDRESS: (22, 443)}
+    closed = {INTERNAL_ADDRESS: (3306, 5000, 5671, 8775, 11212), 12: (4369, 6200, 6642), 11: (3300,), PUBLIC_ADDRESS: (22, 443)}
     targets = " ".join(f"{cloud.address(number)}:{port}" for number, ports in closed.items() for port in ports)
     script = f"for t in {targets}; do nc -w 3 ${{t%:*}} ${{t#*:}} -e true 2>/dev/null && echo $t; done"
     assert ask_instance(script, address=instance, timeout=120) == f"{cloud.address(PUBLIC_ADDRESS)}:443"
@@ -182,7 +182,7 @@ def test_the_audit_finds_what_was_opened(cloud: Cloud) -> None:
     assert "38 of 40 checks" in well(cloud.run(maintenance.audit())).to_json()
     enter(cloud.lab, "control1", "nft flush ruleset; chmod 0644 /etc/swift/proxy-server.conf /etc/nova/rootwrap.conf")
     report = cloud.run(maintenance.audit())
-    findings = ("11211", "answers this machine", "a secret in /etc/swift/proxy-server.conf", "Compute-02")
+    findings = ("11212", "answers this machine", "a secret in /etc/swift/proxy-server.conf", "Compute-02")
     assert ([finding for finding in findings if finding not in reasons(report)], report.changed) == ([], ())
     well(cloud.run(openstack.deploy()))
     assert "38 of 40 checks" in well(cloud.run(maintenance.audit())).to_json()

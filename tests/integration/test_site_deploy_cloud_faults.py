@@ -111,6 +111,22 @@ def test_other_controllers_answer_while_an_api_loads(cloud: Cloud) -> None:
     wait_for(lambda: ",UP," in enter(cloud.lab, controller, state), 120, "the return of the API")
 
 
+def test_all_controllers_share_one_cache_with_tls(cloud: Cloud) -> None:
+    """Only the loopback address takes clear text."""
+
+    def ask(number: int, target: str, lines: str) -> str:
+        script = 'printf "$2" | socat -t 3 - "TCP:$1,shut-none" 2>/dev/null; true'
+        return enter(cloud.lab, f"control{number}", script, target, lines)
+
+    assert "STORED" in ask(1, "127.0.0.1:11212", r"set of-the-test 0 300 6\r\nshared\r\n")
+    for number in (1, 2, 3):
+        assert "shared" in ask(number, "127.0.0.1:11212", r"get of-the-test\r\n")
+        for target in (f"{cloud.address(10)}:11211", f"{cloud.address(10)}:11212"):
+            assert "VERSION" not in ask(number, target, r"version\r\n")
+        sockets = enter(cloud.lab, f"control{number}", "ss -Htln sport = :11211").splitlines()
+        assert {line.split()[3].removesuffix(":11211") for line in sockets} <= {"127.0.0.1", "[::1]", cloud.address(10)}
+
+
 def test_the_apis_return_to_their_cache(cloud: Cloud) -> None:
     """After a gap of memcached, Nova would otherwise ask Keystone about the token of each request for five minutes."""
     clients, controller = clients_of(cloud), f"control{find_virtual_ips(cloud)}"

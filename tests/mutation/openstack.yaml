@@ -362,6 +362,9 @@ dangerous:
   tasks/openstack/proxies/haproxy.py:
     danger: Restarts the HAProxy of the services.
     tests: [tests/unit/openstack/test_cloud_shape.py, tests/unit/site/test_growth.py]
+  tasks/openstack/proxies/cache.py:
+    danger: Closes the way on which the services of an older cloud reach memcached.
+    tests: [tests/unit/openstack/proxies/test_cache.py]
   tasks/openstack/hosts/restart_in_turn.py:
     danger: Restarts the members of RabbitMQ and OVN, and the copies of other services.
     tests: [tests/unit/openstack/test_turns.py]

@@ -18,7 +18,12 @@ from nornir_stack.tasks.openstack.declared.nova_settings import Instance, Instan
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
 from nornir_stack.tasks.openstack.services.service import Clients, Port
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE, SWIFT
-from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT, PROXIED_HTTPS_PORT, RABBITMQ_TLS_PORT
+from nornir_stack.tasks.openstack.services.topology_values import (
+    CACHE_PROXY_PORT,
+    MEMCACHED_PORT,
+    PROXIED_HTTPS_PORT,
+    RABBITMQ_TLS_PORT,
+)
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, STORAGE, Topology, get_topology
 from nornir_stack.tasks.storage.door import TRANSFER_PORT
@@ -114,7 +119,7 @@ def list_cloud_ports(topology: Topology) -> list[Port]:
     ports += [Port("Erlang", f"{port}/tcp", "controller", "controller", all_addresses=True) for port in (4369, 25672)]
     if topology.volume_nodes:
         ports.append(Port("RabbitMQ", messages, "controller", "storage"))
-    ports.append(Port("memcached", f"{MEMCACHED_PORT}/tcp", "controller", "controller"))
+    ports += [Port("memcached", f"{port}/tcp", "controller", "controller") for port in (MEMCACHED_PORT, CACHE_PROXY_PORT)]
     return ports
 
 

@@ -18,12 +18,18 @@ from nornir_stack import Node, read_script, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.loadbalancer.door import CLOUD_PROXY_PORT, VIRTUAL_IP_UNITS, check_haproxy_config
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
+from nornir_stack.tasks.openstack.proxies.cache import CLEAR_TEXT_CLIENTS, write_clear_text_clients
 from nornir_stack.tasks.openstack.proxies.queues import queue_values, write_queue_files
 from nornir_stack.tasks.openstack.security.certificates import PROXY_CERTIFICATE, write_service_certificate
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.nova import METADATA_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
-from nornir_stack.tasks.openstack.services.topology_values import MEMCACHED_PORT, PROXIED_HTTPS_PORT, RABBITMQ_TLS_PORT
+from nornir_stack.tasks.openstack.services.topology_values import (
+    CACHE_PROXY_PORT,
+    MEMCACHED_PORT,
+    PROXIED_HTTPS_PORT,
+    RABBITMQ_TLS_PORT,
+)
 from nornir_stack.tasks.openstack.swift.rings import get_layout
 from nornir_stack.tasks.openstack.topology import Topology, address_of, get_topology
 from nornir_stack.tasks.system.door import render_own_file, write_drop_in, write_unit_file
@@ -90,8 +96,6 @@ def list_listeners(topology: Topology, swift_proxies: Mapping[str, str]) -> list
     if topology.runs_instances:
         listeners.append(ServiceListener("metadata", internal, METADATA_PORT, controllers, is_behind_proxy=True))
     listeners.append(ServiceListener("rabbitmq", internal, RABBITMQ_TLS_PORT, controllers))
-    # Never the cache of another controller. It has not seen the latest revocations.
-    listeners.append(ServiceListener("memcached", internal, MEMCACHED_PORT, {topology.controller: topology.address}))
     listeners.append(ServiceListener("https", public, _HTTPS_PORT, controllers))
     if swift_proxies:
         listeners.append(ServiceListener("swift", internal, OBJECT_STORE.port, swift_proxies, is_behind_proxy=True))
@@ -121,6 +125,10 @@ def render_config(inventory: Inventory, host: str) -> str:
         "certificate": PROXY_CERTIFICATE,
         "authority": AUTHORITY,
         "proxied_https_port": PROXIED_HTTPS_PORT,
+        "internal_address": topology.virtual_ips.internal_address,
+        "memcached_port": MEMCACHED_PORT,
+        "cache_proxy_port": CACHE_PROXY_PORT,
+        "clear_text_clients": CLEAR_TEXT_CLIENTS,
         **queue_values(topology),
     }
     return render_own_file(_TEMPLATES / "openstack.cfg.j2", values)
@@ -138,6 +146,7 @@ def api_proxy(task: Task) -> None:
     write_service_certificate(node, PROXY_CERTIFICATE, group="root")
     if node.name in topology.controllers:
         write_queue_files(node)
+        write_clear_text_clients(node)
     text = render_config(inventory, node.name)
     if not node.gate.pending:  # HAProxy also reads the certificates
         check_haproxy_config(node, text)

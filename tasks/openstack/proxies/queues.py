@@ -45,12 +45,16 @@ def replace_addresses(addresses: list[str]) -> str:
     return "; ".join([f"clear acl {SERVICE_ADDRESSES}", *additions])
 
 
+def tell_proxy(node: Node, line: str, *, description: str) -> None:
+    """Send a line to HAProxy's socket, if HAProxy runs."""
+    node.change(sh(_TELL_PROXY, ADMIN_SOCKET, line), description=description, idempotent=True)
+
+
 def write_queue_files(node: Node) -> None:
     """Write the files that the queues need. A running HAProxy learns new addresses without a restart, which would cut its sessions."""
     write_own_file(node, PAUSE_ACTION, render_own_file(_TEMPLATE, {}))
     addresses = list_service_addresses(node.task.nornir.inventory)
     text = "".join(f"{address}\n" for address in addresses)
     if node.read_file(SERVICE_ADDRESSES, ignore_pending=True) not in {None, text}:
-        script = sh(_TELL_PROXY, ADMIN_SOCKET, replace_addresses(addresses))
-        node.change(script, description="tell HAProxy the addresses of the services", idempotent=True)
+        tell_proxy(node, replace_addresses(addresses), description="tell HAProxy the addresses of the services")
     write_own_file(node, SERVICE_ADDRESSES, text)

@@ -10,6 +10,7 @@ from nornir_stack.tasks.ceph.door import install_ceph_client
 from nornir_stack.tasks.keys.door import derive_lasting
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.services.cinder import BACKUP_POLICY, NO_BACKUPS
+from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.glance import LOCATION_POLICY, LOCATION_RULES
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES
 from nornir_stack.tasks.openstack.topology import Topology
@@ -31,8 +32,16 @@ for step in client.resources_update_operations:
 """
 
 
+def without_address(lines: list[str], address: str) -> list[str]:
+    """Return the lines of memcached.conf without this address, which earlier releases added. Without any, it would listen at all."""
+    remaining = [line for line in lines if line != f"-l {address}"]
+    if any(line.startswith(("-l", "--listen")) for line in remaining):
+        return remaining
+    return [*remaining, f"-l {LOOPBACK}"]
+
+
 def _prepare_keystone(node: Node, topology: Topology) -> None:
-    node.run_task(system.line, path=_MEMCACHED_CONF, text=f"-l {topology.address}")
+    node.edit_lines(_MEMCACHED_CONF, lambda lines: without_address(lines, topology.address), ignore_pending=True)
     node.run_task(system.restart_if_stale, unit="memcached.service", files=[_MEMCACHED_CONF])
     if not has_file(node, f"{_TOKEN_KEYS}/0"):
         node.make_directory(_TOKEN_KEYS, mode="0700", owner="keystone:keystone")

@@ -10,6 +10,7 @@ from nornir_stack.tasks.openstack.services.accounts import MESSAGES_USER, PRIVAT
 from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate
 
 MEMCACHED_PORT, RABBITMQ_TLS_PORT = 11211, 5671
+CACHE_PROXY_PORT = 11212  # HAProxy takes clear text for memcached at the loopback address, and TLS at the internal virtual IP
 PROXIED_HTTPS_PORT = 8444  # there HAProxy tells Apache the address of each client, with the PROXY protocol
 DATABASE_AUTHORITY = "/etc/nornir-stack/https/database-ca.pem"  # a copy of the CA of Galera's members
 CONSOLE_PORT, CONSOLE_PAGE = 6082, "/spice_auto.html"
@@ -137,8 +138,8 @@ class TopologyValues:
 
     @property
     def memcached(self) -> str:
-        """Host and port of memcached. With a cache for each controller, a revoked token would stay valid on the others."""
-        return f"{self.internal_host}:{MEMCACHED_PORT}"
+        """Where a controller reaches the one memcached of the cloud. With a cache for each, a revoked token would stay valid."""
+        return f"127.0.0.1:{CACHE_PROXY_PORT}"
 
     @property
     def has_volumes(self) -> bool:

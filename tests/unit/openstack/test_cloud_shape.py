@@ -80,7 +80,7 @@ def test_no_client_names_the_controller(nr: Nornir) -> None:
         values = [(option, value) for options in sections.values() for option, value in options.items()]
         texts = [(option, value.reveal() if isinstance(value, nornir_stack.Secret) else str(value)) for option, value in values]
         naming |= {option for option, text in texts if CONTROLLER in text or "127.0.0.1" in text or "control1" in text}
-    assert naming - OWN_ADDRESS == {"ovn_nb_connection", "ovn_sb_connection"}
+    assert naming - OWN_ADDRESS == {"ovn_nb_connection", "ovn_sb_connection", "memcache_servers", "memcached_servers"}
 
 
 def test_the_public_virtual_ip_has_only_https(nr: Nornir) -> None:

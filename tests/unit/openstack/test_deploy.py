@@ -116,6 +116,12 @@ def test_each_service_follows_those_that_it_needs(whole: Cloud) -> None:
     assert [stage for stage in report.stages if stage.name.endswith(("node packages", "access"))][1:] == [report.stages[-1]]
 
 
+def test_clear_text_ends_when_all_clients_of_the_cache_have_moved(whole: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(steps, "require_cache_tls", note_task("require_cache_tls"))
+    assert whole.site.run(deploy()).ok
+    assert whole.site.changes[-3:-1] == ["ctl: deploy_horizon", "ctl: require_cache_tls True"]
+
+
 def test_no_service_starts_without_its_user_in_rabbitmq(whole: Cloud, monkeypatch: pytest.MonkeyPatch) -> None:
     """That user is created in the background."""
 

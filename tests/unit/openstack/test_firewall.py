@@ -85,6 +85,7 @@ def rules_of(host: ScriptedHost) -> str:
         ("control1", INTERNAL, 5000, {MACHINE, CONTROL, LATER_HOST}),
         ("control1", INTERNAL, 5671, {MACHINE, CONTROL}),
         ("control1", INTERNAL, 11211, {CONTROL}),
+        ("control1", INTERNAL, 11212, {CONTROL}),
         ("control1", CONTROL, 6200, {CONTROL}),
         ("control1", CONTROL, 6642, {MACHINE, CONTROL}),
         ("control1", CONTROL, 16642, {CONTROL}),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -95,7 +96,7 @@ def test_each_controller_prefers_its_own_services(tmp_path: Path) -> None:
     inventory = open_cloud(tmp_path, changes={"    workers:": "    telemetry: true\n    workers:"}).inventory
     topology = get_topology(inventory)
     assert topology.virtual_ips
-    sections = render_config(inventory, "control2").split("\nlisten ")
+    sections = re.split("\n(?:listen|backend) ", render_config(inventory, "control2"))
     servers = {
         name: [(line.split()[1], line.endswith(" backup")) for line in lines if line.startswith("    server ")]
         for name, *lines in map(str.splitlines, sections)

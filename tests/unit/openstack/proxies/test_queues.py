@@ -12,7 +12,7 @@ import pytest
 
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.keys.certificate_authority import authority_certificate, sign_certificate
-from nornir_stack.tasks.openstack.proxies import haproxy, https, queues
+from nornir_stack.tasks.openstack.proxies import cache, haproxy, https, queues
 from nornir_stack.tasks.openstack.security.certificates import PROXY_CERTIFICATE, cloud_authority
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from nornir_stack.tasks.openstack.topology import get_topology
@@ -107,11 +107,13 @@ def write_files(folder, inventory):
     (folder / "ca.pem").write_bytes(authority_certificate(authority))
     (folder / "services").write_text("\n".join([*queues.list_service_addresses(inventory), ""]))
     (folder / "pause.lua").write_text(queues._TEMPLATE.read_text())
+    (folder / "clear-text").write_text(cache._NOBODY)
     text = haproxy.render_config(inventory, "control1").replace("log /dev/log local0 notice", "")
     files = {
         PROXY_CERTIFICATE: "server.pem",
         AUTHORITY: "ca.pem",
         queues.SERVICE_ADDRESSES: "services",
+        cache.CLEAR_TEXT_CLIENTS: "clear-text",
         queues.PAUSE_ACTION: "pause.lua",
         queues.ADMIN_SOCKET: "admin.sock",
     }
