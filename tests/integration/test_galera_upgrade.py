@@ -98,7 +98,7 @@ def test_to_the_next_release(life: Served, newer: Repository) -> None:
 
     report = under_load(life, lambda: life.run(upgrade(storage_host=STORE)), "release upgrade", members=DB)
     assert releases(life) == ["11.8"] * 3
-    assert set(life.rows("SELECT @@innodb_snapshot_isolation").values()) == {"0"}
+    assert set(life.rows("SELECT @@innodb_snapshot_isolation").values()) == {"0\n"}
     assert [
         reason.partition(" ")[0] for reason in report.stage("members").decided if "upgrade from" in reason or "still" in reason
     ]
