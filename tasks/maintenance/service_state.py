@@ -14,8 +14,6 @@ from nornir_stack.tasks.system.door import get_family, list_running
 type Group = Literal["services", "web", "messages", "balancer"]
 GROUPS: tuple[Group, ...] = ("services", "web", "messages", "balancer")
 STATE_FILE = "/var/lib/nornir-stack/at-rest.json"
-INSTANCES_FILE = "/var/lib/nornir-stack/stopped-instances.json"
-INSTANCES_ARE_OFF = "A shutdown has stopped instances here, and a boot does not start them. Run maintenance.startup."
 _FORMAT = StoredFormat("the list of stopped services")
 # For Debian and Red Hat. Apache stops after the services, because it runs some of them.
 _UNITS: Mapping[str, tuple[str, ...]] = {

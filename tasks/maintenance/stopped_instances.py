@@ -8,7 +8,8 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, hosts, join_words, shell_hosts
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.maintenance.service_state import INSTANCES_ARE_OFF, INSTANCES_FILE, ServiceState
+from nornir_stack.tasks.maintenance.health.checks.instances import INSTANCES_ARE_OFF, INSTANCES_FILE
+from nornir_stack.tasks.maintenance.service_state import ServiceState
 from nornir_stack.tasks.openstack.door import (
     CLOUD,
     COMPUTE,

@@ -21,7 +21,7 @@ from nornir_stack.tasks.maintenance.health.checks.backups import BACKUPS, Backup
 from nornir_stack.tasks.maintenance.health.checks.certificates import CERTIFICATES, Certificate
 from nornir_stack.tasks.maintenance.health.checks.clock import CLOCK, Clock
 from nornir_stack.tasks.maintenance.health.checks.disks import DISKS, Disk
-from nornir_stack.tasks.maintenance.health.checks.instances import STOPPED_INSTANCES
+from nornir_stack.tasks.maintenance.health.checks.instances import INSTANCES_FILE, STOPPED_INSTANCES
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL, Kernel
 from nornir_stack.tasks.maintenance.health.checks.keystone_keys import KEYSTONE_KEYS, KeyFolder
 from nornir_stack.tasks.maintenance.health.checks.logs import LOGS, Log, Logs
@@ -38,7 +38,6 @@ from nornir_stack.tasks.maintenance.health.checks.units import UNITS, FailedUnit
 from nornir_stack.tasks.maintenance.health.collect import find_problems, parse_readings, read_health
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import DAY, Sample
-from nornir_stack.tasks.maintenance.service_state import INSTANCES_FILE
 from nornir_stack.tasks.maintenance.settings import Backup, Care
 from tests.unit.fleets import fleet
 from tests.unit.maintenance.models import stand_in

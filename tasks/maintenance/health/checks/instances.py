@@ -3,7 +3,9 @@
 from collections.abc import Iterator
 
 from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthCheck, HealthProblem
-from nornir_stack.tasks.maintenance.service_state import INSTANCES_ARE_OFF, INSTANCES_FILE
+
+INSTANCES_FILE = "/var/lib/nornir-stack/stopped-instances.json"
+INSTANCES_ARE_OFF = "A shutdown has stopped instances here, and a boot does not start them. Run maintenance.startup."
 
 
 def instance_problems(has_list: bool, _: Context) -> Iterator[HealthProblem]:
