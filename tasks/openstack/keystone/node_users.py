@@ -9,7 +9,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient
 from nornir_stack.tasks.openstack.api.lookups import find_project, read_cloud
-from nornir_stack.tasks.openstack.keystone.register import NO_LOCKOUT, can_log_in
+from nornir_stack.tasks.openstack.keystone.register import can_log_in, set_password
 from nornir_stack.tasks.openstack.services.accounts import (
     DELEGATE,
     DELEGATE_ROLE,
@@ -69,7 +69,7 @@ def register_nodes(task: Task) -> None:
         if role not in state.roles:
             cloud.change(f"create the role {role}", partial(_create_role, name=role))
     for name, roles in wanted.items():
-        _set_password(cloud, state, name, topology.password(f"keystone {name}").reveal())
+        set_password(cloud, topology, name, state.users, state.valid_logins)
         for role in roles:
             if (state.users.get(name), role) not in state.grants:
                 cloud.change(f"give the user {name} the role {role}", partial(_grant, user=name, role=role), idempotent=True)
@@ -80,20 +80,6 @@ def delete_node_user(task: Task, *, node: str) -> None:
     cloud, name = OpenStackClient(Node(task)), node_account(node)
     if user := cloud.read(f"the user {name}", partial(_find_user, name=name)):
         _delete_user(cloud, name, user.id)
-
-
-def _set_password(cloud: OpenStackClient, state: _State, name: str, password: str) -> None:
-    if name not in state.users:
-        cloud.change(
-            f"create the user {name}",
-            lambda c: c.identity.create_user(name=name, password=password, domain_id="default", options={NO_LOCKOUT: True}),
-        )
-    elif name not in state.valid_logins:
-        cloud.change(
-            f"set the password of the user {name}",
-            lambda c: c.identity.update_user(state.users[name], password=password),
-            idempotent=True,
-        )
 
 
 def _delete_user(cloud: OpenStackClient, name: str, user: str) -> None:

@@ -1,5 +1,6 @@
 """Register the services in Keystone: their project, users, catalog entries and endpoints."""
 
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -112,19 +113,26 @@ def register_services(task: Task) -> Result[tuple[str, ...]]:
     return node.result(tuple(entry.name for entry in entries))
 
 
-def _set_user(cloud: OpenStackClient, topology: Topology, state: KeystoneState, name: str) -> None:
+def set_password(
+    cloud: OpenStackClient, topology: Topology, name: str, users: Mapping[str, str], valid_logins: Collection[str]
+) -> None:
+    """Create a user with its derived password, or give it that password. `users` maps the existing names to their IDs."""
     password = topology.password(f"keystone {name}").reveal()
-    if name not in state.users:
+    if name not in users:
         cloud.change(
             f"create the user {name}",
             lambda c: c.identity.create_user(name=name, password=password, domain_id="default", options={NO_LOCKOUT: True}),
         )
-    elif name not in state.valid_logins:
+    elif name not in valid_logins:
         cloud.change(
             f"set the password of the user {name}",
-            lambda c: c.identity.update_user(state.users[name], password=password),
+            lambda c: c.identity.update_user(users[name], password=password),
             idempotent=True,
         )
+
+
+def _set_user(cloud: OpenStackClient, topology: Topology, state: KeystoneState, name: str) -> None:
+    set_password(cloud, topology, name, state.users, state.valid_logins)
     if name not in state.authorized:
         cloud.change(
             f"give the user {name} the roles {join_words(ROLES)} in the project {SERVICE_PROJECT}",
