@@ -98,7 +98,7 @@ def test_a_member_of_the_database_keeps_its_clients(lab: Lab) -> None:
     enter(lab, "c1", f"ip address add {outside}/32 dev lo; systemd-run --quiet --unit=client nc -d -s {outside} {member} 3306")
     wait_for(lambda: outside in enter(lab, "stranger", "ss -Htn"), 10, "the client")
     nr = own_cloud(lab, {**ROLES, "db": ["stranger"]}, {})
-    assert f"would deny these clients of the database: {outside} (port 3306)" in reasons(openstack.deploy_firewall().run(nr))
+    assert f"would deny these clients: {outside} (port 3306)" in reasons(openstack.deploy_firewall().run(nr))
 
     enter(lab, "c1", "systemctl stop client")
     well(openstack.deploy_firewall().run(nr))

@@ -76,7 +76,7 @@ class HostAddresses:
         devices: The device of each address.
         sources: For each service address of the cloud, the address from which this host connects to it.
         operator: The address of the SSH client, if the host knows it.
-        connections: The open connections, as long as the host does not have rules.
+        connections: The open connections, as long as no rules close the private ports of the host.
     """
 
     devices: Mapping[Address, str]
@@ -93,6 +93,7 @@ def deploy_firewall(run: Run, *, lost: Sequence[str] = ()) -> None:
     other firewalls stay as they are. If a host has ufw, firewalld or its own rules, the needed ports are opened there.
 
     The database cluster may serve more than the cloud. So the chain refuses its first rules if they would deny a client that is connected.
+    If the hosts are in no declared network, that holds for the clients of Ceph and of the APIs too, and for this machine.
     It also refuses an inventory that gives an existing cloud another network driver, or adds or removes Ceph.
 
     Args:
@@ -167,17 +168,21 @@ def _parse_socket(text: str) -> tuple[Address, int]:
 
 
 def client_blockers(inventory: Inventory, name: str, addresses: HostAddresses) -> list[str]:
-    """Report the clients of the database on this host that its rules would deny."""
+    """Report the clients that the rules of this host would deny: of the database, or without a declared network of all private ports."""
     ports = host_ports(inventory, inventory.hosts[name])
     denied = set()
     for connection in addresses.connections:
         is_local = connection.peer.is_loopback or connection.peer in addresses.devices
-        is_database = any(port.on in _DATABASE_ROLES for port in ports.find("tcp", connection.address, connection.port))
-        if is_database and not is_local and not ports.allows(connection.peer, connection.address, connection.port):
+        declared = ports.find("tcp", connection.address, connection.port)
+        is_database = any(port.on in _DATABASE_ROLES for port in declared)
+        is_unplanned = not ports.has_network and any(port.clients == "private" for port in declared)
+        if is_local or not (is_database or is_unplanned):
+            continue
+        if not ports.allows(connection.peer, connection.address, connection.port):
             denied.add(f"{connection.peer} (port {connection.port})")
     if not denied:
         return []
-    problem = f"{name}: the firewall would deny these clients of the database: {', '.join(sorted(denied))}."
+    problem = f"{name}: the firewall would deny these clients: {', '.join(sorted(denied))}."
     return [f"{problem} Declare their addresses as a private network under 'networks', or stop them."]
 
 
@@ -212,12 +217,18 @@ def _denied_operator(inventory: Inventory, name: str, addresses: HostAddresses) 
 
 
 def operator_blockers(inventory: Inventory, name: str, addresses: HostAddresses) -> list[str]:
-    """Report that the rules would take this machine for an instance."""
+    """Report that the rules would take this machine for an instance, or that the inventory does not say where it is."""
     operator = _denied_operator(inventory, name, addresses)
-    if operator is None or not is_shared_with_instances(inventory, operator):
+    if operator is None:
         return []
-    problem = f"{name} would deny this machine, because an instance could get its address {operator} as a floating IP."
-    return [f"{problem} Declare it in its network, outside of the pool, as in 'static: {{laptop: {operator}}}'."]
+    if is_shared_with_instances(inventory, operator):
+        problem = f"{name} would deny this machine, because an instance could get its address {operator} as a floating IP."
+        return [f"{problem} Declare it in its network, outside of the pool, as in 'static: {{laptop: {operator}}}'."]
+    if not host_ports(inventory, inventory.hosts[name]).has_network:
+        problem = f"{name} is in no declared network, so its internal ports would deny this machine."
+        example = f"networks: {{laptop: {{cidr: {operator}/{operator.max_prefixlen}}}}}"
+        return [f"{problem} Declare it and all other clients in defaults.yaml, as in '{example}'."]
+    return []
 
 
 def operator_notes(inventory: Inventory, name: str, addresses: HostAddresses) -> list[str]:

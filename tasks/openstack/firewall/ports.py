@@ -55,12 +55,14 @@ class HostPorts:
         sources: The networks of each kind of clients.
         addresses: Where the services of the cloud listen.
         public_address: The public virtual IP, if the host has it. There only PUBLIC_PORTS are open.
+        has_network: The inventory declares the network of these addresses. If not, it may lack the clients too.
     """
 
     ports: tuple[Port, ...]
     sources: Mapping[Clients, tuple[AnyNetwork, ...]]
     addresses: tuple[Address, ...]
     public_address: Address | None = None
+    has_network: bool = True
 
     def find(self, protocol: str, address: Address, number: int) -> list[Port]:
         """Return the declarations of a port. The list is empty if the port belongs to others."""
@@ -91,13 +93,12 @@ def host_ports(inventory: Inventory, host: Host) -> HostPorts:
         addresses.add(balancer.virtual_address)
     sources = {clients: client_networks(inventory, clients) for clients in CLIENTS}
     declared = [network.cidr for network in networks_of(inventory.defaults).values()]
-    if not any(address in cidr for address in addresses for cidr in declared):
-        sources["private"] = _without_tenants(inventory, _EVERYWHERE)  # the inventory does not say where the operator is
     return HostPorts(
         ports=tuple(port for port in ports if ROLES[port.on].matches(host)),
         sources=sources,
         addresses=_in_order(addresses),
         public_address=balancer.public.address if balancer and balancer.public else None,
+        has_network=any(address in cidr for address in addresses for cidr in declared),
     )
 
 

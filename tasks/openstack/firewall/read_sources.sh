@@ -1,7 +1,8 @@
 # shellcheck shell=sh
 # Print the addresses of all devices, the address of the SSH client, and from which address this host reaches each target.
-# Print the open connections too, unless the file with the rules exists. Arguments: that file, and the targets.
-if [ ! -e "$1" ]; then
+# Print the open connections too, if the file with the rules is missing, or admits everybody to a private port, as release 0.1.0 could.
+# Arguments: that file, and the targets.
+if [ ! -e "$1" ] || grep -Eq 'saddr [{] 0[.]0[.]0[.]0/.* comment "(keystone|backups|Ceph)"' "$1"; then
     connections=$(ss -Htn state established) || exit
     echo "$connections" | awk 'NF { print "connection", $(NF - 1), $NF }'
 fi

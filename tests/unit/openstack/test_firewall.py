@@ -16,6 +16,7 @@ from nornir_stack.tasks.networking.deny_tables import reload_drop_in
 from nornir_stack.tasks.openstack import deploy_firewall
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.firewall.deploy import (
+    _READ,
     _UNIT_FILE,
     _UNIT_LINK,
     _UNIT_SOURCE,
@@ -135,7 +136,8 @@ def demo_inventory():
             [1, 7, 11, 12],
         ),
         ({"data": {"cidr": "10.77.32.0/24", "kind": "public", "static": {"laptop": "10.77.32.7"}}}, [11, 12]),
-        ({}, [1, 11, 12]),
+        ({}, [11, 12]),
+        ({"laptop": {"cidr": "10.77.32.7/32"}}, [7, 11, 12]),
     ],
 )
 def test_no_address_that_an_instance_could_get_is_private(networks, private) -> None:
@@ -163,12 +165,14 @@ done
 
 
 @pytest.mark.heavy
-def test_the_kernel_denies_an_undeclared_floating_ip() -> None:
+@pytest.mark.parametrize(("networks", "admitted"), [({"data": {"cidr": "10.77.32.0/24"}}, ["1", "11"]), ({}, ["11"])])
+def test_the_kernel_denies_undeclared_addresses(networks, admitted) -> None:
     inventory = demo_inventory()
+    inventory.defaults.data["networks"] = networks
     rules = render_rules(
         host_ports(inventory, inventory.hosts["control1"]), cables=[], private_addresses=[], provider_networks=[]
     )
-    assert read("unshare", "--net", "sh", "-ec", _CONNECT, "sh", "1", "11", "99", "201", stdin=rules).split() == ["1", "11"]
+    assert read("unshare", "--net", "sh", "-ec", _CONNECT, "sh", "1", "11", "99", "201", stdin=rules).split() == admitted
 
 
 def test_an_operator_among_the_instances_must_name_the_address(site: Site, nr: Nornir) -> None:
@@ -250,11 +254,13 @@ def test_tenants_get_no_network_that_the_rules_may_admit(site: Site, addition: C
     assert f"host1 reaches control1 from {NEIGHBOUR}" in site.refusal(addition)
 
 
-def test_without_declared_networks_the_operator_may_be_anywhere() -> None:
-    """The APIs ask for a token. A port without a login is still closed."""
+def test_without_declared_networks_only_the_hosts_are_private() -> None:
     inventory = cloud_fleet({"controller": ["c1"], "compute": ["n1"]}).inventory
     ports, stranger = host_ports(inventory, inventory.hosts["c1"]), ip_address(NEIGHBOUR)
-    assert [ports.allows(stranger, ip_address(ADDRESSES["c1"]), port) for port in (5000, 5671, 11211)] == [True, False, False]
+    assert [ports.allows(source, ip_address(ADDRESSES["c1"]), 5000) for source in (stranger, ip_address(ADDRESSES["n1"]))] == [
+        False,
+        True,
+    ]
 
 
 def test_the_rules_are_loaded_once_and_with_a_rollback(site: Site) -> None:
@@ -393,8 +399,32 @@ def test_hosts_of_the_database_get_rules(own_database: Site) -> None:
 def test_a_client_of_the_database_is_not_cut_off(own_database: Site, host: str, connection: str, is_refused: bool) -> None:
     own_database[host].answer("read addresses and routes", f"connection {connection}\n")
     report = own_database.run(deploy_firewall())
-    assert (f"would deny these clients of the database: {NEIGHBOUR} (port 330" in reasons(report)) is is_refused
+    assert (f"would deny these clients: {NEIGHBOUR} (port 330" in reasons(report)) is is_refused
     assert bool(report.changed) is not is_refused
+
+
+@pytest.mark.parametrize("line", [f"client - {NEIGHBOUR}", f"connection {ADDRESSES['c1']}:5000 {NEIGHBOUR}:40000"])
+def test_without_declared_networks_nobody_is_cut_off(own_database: Site, line: str) -> None:
+    """Neither the operator nor a client of an API. The advice of the refusal admits both."""
+    own_database.nr.inventory.defaults.data["networks"] = {}
+    own_database["c1"].answer("read addresses and routes", f"{line}\n")
+    assert NEIGHBOUR in own_database.refusal(deploy_firewall())
+    own_database.nr.inventory.defaults.data["networks"] = {"laptop": {"cidr": f"{NEIGHBOUR}/32"}}
+    assert reasons(own_database.run(deploy_firewall())) == ""
+    assert f"{NEIGHBOUR}/32" in rules_of(own_database["db1"])
+
+
+@pytest.mark.parametrize("host", ["c1", "db1", "lb1"])
+@pytest.mark.parametrize(("cidr", "is_listed"), [("0.0.0.0/0", True), ("192.0.2.0/24", False)])
+def test_clients_count_while_the_rules_admit_everybody(
+    own_database: Site, tmp_path: Path, host: str, cidr: str, *, is_listed: bool
+) -> None:
+    """Release 0.1.0 wrote such rules for hosts in no declared network."""
+    own_database.nr.inventory.defaults.data["networks"] = {"data": {"cidr": cidr}}
+    own_database.run(deploy_firewall())
+    (tmp_path / "rules").write_text(rules_of(own_database[host]))
+    script = f"ss() {{ echo 0 0 here there; }}; ip() {{ :; }}\n{_READ}"
+    assert ("connection here there" in read("sh", "-c", script, "sh", str(tmp_path / "rules"))) is is_listed
 
 
 @pytest.mark.parametrize(("source", "is_refused"), [("192.0.2.77", False), (NEIGHBOUR, True)])
