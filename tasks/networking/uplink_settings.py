@@ -31,7 +31,7 @@ class Uplink:
     `proxy_arp`: this host answers ARP requests for the network on the interface.
     `nat`: the network is only behind this host, which translates each of the single `addresses` to one of the network.
 
-    `isolated` keeps the instances of a bridged uplink away from the LAN and from the host. The other modes always do that.
+    All modes keep the instances away from the LAN and from the host. With `isolated: false`, a bridged uplink does not.
     """
 
     mode: UplinkMode
@@ -39,13 +39,13 @@ class Uplink:
     bridge: Device
     next_hop: Address | None = None  # for `routed`; by default the hostname
     addresses: Mapping[Ipv4, Ipv4] = field(default_factory=dict)  # for `nat`: from outside to inside
-    isolated: bool = False
+    isolated: bool = True
 
     def __post_init__(self) -> None:
         if self.addresses and self.mode != "nat":
             raise ValueError("'addresses' are only valid in mode 'nat'")
-        if self.isolated and self.mode != "bridged":
-            raise ValueError("'isolated' is only valid in mode 'bridged'. The other modes always isolate the instances")
+        if not self.isolated and self.mode != "bridged":
+            raise ValueError("'isolated: false' is only valid in mode 'bridged'. The other modes always isolate the instances")
         if len(set(self.addresses.values())) < len(self.addresses):
             raise ValueError("two 'addresses' lead to the same address. Give each its own")
 

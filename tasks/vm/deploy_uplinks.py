@@ -286,7 +286,7 @@ def _public_network(task: Task, name: str, state: NetworkState) -> PublicNetwork
         guest_networks=tuple(str(address.network) for address in addresses if address.version == IPV4),
         translated={str(outside): str(inside) for outside, inside in uplink.addresses.items()},
         is_shared=any(name in settings_of(other, UplinkSettings).networks for other in others),
-        isolated_ranges=_isolated_ranges(network) if uplink.isolated else (),
+        isolated_ranges=_isolated_ranges(network) if uplink.mode == "bridged" and uplink.isolated else (),
         lan=str(network.cidr),
     )
 
@@ -301,7 +301,8 @@ def _list_name_servers(inventory: Inventory) -> tuple[str, ...]:
 def _isolated_ranges(network: PlannedNetwork) -> tuple[str, ...]:
     if not network.floating:
         raise RefusedError(
-            f"An isolated uplink must know the addresses of instances. Declare them as 'floating' of {network.cidr}."
+            f"A bridged uplink must know the addresses of instances, to keep them out of your LAN. Declare them as 'floating' of"
+            f" {network.cidr}. If they belong in your LAN, give the uplink 'isolated: false'."
         )
     return tuple(f"{pool.first}-{pool.last}" for pool in network.floating)
 

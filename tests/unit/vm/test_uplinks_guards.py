@@ -7,6 +7,7 @@ import re
 import subprocess
 from dataclasses import dataclass
 from importlib import import_module
+from ipaddress import ip_network
 from typing import TYPE_CHECKING, Any
 from unittest.mock import Mock
 
@@ -106,7 +107,9 @@ def test_rules_are_loaded_with_a_rollback_of_all_that_changes(site: Site) -> Non
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_guests_on_different_machines_find_each_other(site: Site, is_shared: bool) -> None:
     """Their ARP comes through the uplink. If there is no other machine, such a sender has stolen its address."""
-    bridged = {"uplinks": {"networks": {"external": {"mode": "bridged", "interface": "eth0", "bridge": "virbr2"}}}}
+    bridged = {
+        "uplinks": {"networks": {"external": {"mode": "bridged", "interface": "eth0", "bridge": "virbr2", "isolated": False}}}
+    }
     site.nr.inventory.hosts["hv1"].data = bridged
     site.nr.inventory.hosts["hv2"].data = bridged if is_shared else {}
     Kernel(site["hv1"])
@@ -114,6 +117,19 @@ def test_guests_on_different_machines_find_each_other(site: Site, is_shared: boo
     rules = str(site["hv1"].commands("compare the rules")[0].stdin)
     assert f'oifname "eth0" ip saddr != {{ {_RANGE} }} drop' in rules
     assert (f'iifname "eth0" arp saddr ip {{ {_RANGE} }} drop' in rules) != is_shared
+
+
+def test_a_bridged_uplink_isolates_by_default(site: Site) -> None:
+    """The inventories of release 0.1.0 say nothing about it. Without the addresses of instances, the task refuses."""
+    uplink = {"mode": "bridged", "interface": "eth0", "bridge": "virbr2"}
+    site.nr.inventory.hosts["hv1"].data = {"uplinks": {"networks": {"external": uplink}}}
+    Kernel(site["hv1"])
+    assert "Declare them as 'floating'" in site.refusal(uplink_rules, on=HV1)
+    first, last = list(ip_network(_RANGE).hosts())[-2:]
+    site.nr.inventory.defaults.data["networks"]["external"]["floating"] = [{"first": str(first), "last": str(last)}]
+    assert reasons(site.run(uplink_rules, on=HV1)) == ""
+    rules = str(site["hv1"].commands("compare the rules")[0].stdin)
+    assert f"ip saddr {{ {first}-{last} }} ip daddr {_RANGE} drop" in rules
 
 
 def test_proxy_arp_works_with_dhcp(site: Site) -> None:
