@@ -149,6 +149,7 @@ class Care:
         "/etc/keystone/ssl/certs/*.pem",
         "/etc/apache2/ssl/*.pem",
         "/etc/nornir-stack/https/*.pem",
+        "/etc/prometheus/nornir-stack/*.pem",
         "/etc/pki/tls/certs/localhost.crt",
         "/etc/pki/CA/cacert.pem",
         "/etc/pki/libvirt/*.pem",

@@ -22,7 +22,8 @@ from nornir_stack import (
 from nornir_stack.tasks import system
 from nornir_stack.tasks.monitoring.exporters import Program, render_unit
 from nornir_stack.tasks.monitoring.server.alert_limits import list_limits, render_rules
-from nornir_stack.tasks.monitoring.server.login import PASSWORD_FILE, USER, WEB_CONFIG, WEB_FLAG, write_login
+from nornir_stack.tasks.monitoring.server.https import CA_FILE, HTTPS_CONFIG, write_https
+from nornir_stack.tasks.monitoring.server.login import PASSWORD_FILE, USER, WEB_FLAG, write_login
 from nornir_stack.tasks.monitoring.server.prometheus_api import read_metric, read_page
 from nornir_stack.tasks.monitoring.server.prometheus_config import (
     TARGETS_FILE,
@@ -32,6 +33,7 @@ from nornir_stack.tasks.monitoring.server.prometheus_config import (
     list_other_jobs,
     list_targets,
     render_targets,
+    set_https,
 )
 from nornir_stack.tasks.monitoring.settings import FOLDER, PROMETHEUS_PORT, Monitoring
 from nornir_stack.tasks.system.door import check_restart, drop_in_path, write_drop_in
@@ -43,13 +45,13 @@ DASHBOARDS = sorted(Path(__file__).with_name("dashboards").glob("*.json"))
 _FLAG = "--config.file"
 _ARGUMENTS = read_script("server/unit_arguments.sh")
 _NOT_INSTALLED = 127
-_OWN_LOGIN = f"{WEB_FLAG}={WEB_CONFIG}"
+_OWN_LOGIN = f"{WEB_FLAG}={HTTPS_CONFIG}"
 _DROP_IN = "nornir-stack-login"
 _DEBIAN_START = "argv[]=/usr/bin/prometheus $ARGS ;"  # as systemctl shows it
 
 
 def prometheus(task: Task) -> Result[str]:
-    """Install Prometheus, with a login and with alert rules for all hosts. Return the path of its configuration.
+    """Install Prometheus, with HTTPS, a login and alert rules for all hosts. Return the path of its configuration.
 
     If others set up Prometheus, its configuration stays, and gets one entry for rules and one for targets.
 
@@ -69,8 +71,11 @@ def prometheus(task: Task) -> Result[str]:
     system.packages(task, present=["prometheus"], no_start=True)
     text = _edit_config(node, config)
     has_login = _wants_login(node, arguments, list_other_jobs(text, path=config))
+    text = set_https(text, path=f"{node.name}: {config}", is_on=has_login)
     _check_config(node, text)
-    write_login(node)
+    login = write_login(node)
+    if has_login:
+        write_https(node, login)
     write_own_file(node, TARGETS_FILE, render_targets(list_targets(task.nornir.inventory)))
     for path in DASHBOARDS:
         write_own_file(node, f"{FOLDER}/dashboards/{path.name}", path.read_text())
@@ -84,6 +89,8 @@ def prometheus(task: Task) -> Result[str]:
         check_restart(node, UNIT)
     elif is_running and (any(written) or _is_stale(node, tuple(files))):
         node.run_task(system.reload_service, unit=UNIT)
+    if not has_login:
+        node.remove_file(HTTPS_CONFIG)  # only now, because Prometheus has read it for each request
     node.run_task(system.service, unit=UNIT, state="started", enabled=True)
     return node.result(config)
 
@@ -109,7 +116,7 @@ def _wants_login(node: Node, arguments: Sequence[str], other_jobs: Sequence[str]
         raise RefusedError(
             f"{node.name}: Prometheus also has the job '{other_jobs[0]}', so a login could lock out its readers, such as Grafana."
             f" Set 'monitoring: {{login: true}}', and give them the user {USER} with the password in {PASSWORD_FILE}."
-            " To leave it open, set 'login: false'."
+            f" Its URL then begins with https, and its CA is {CA_FILE}. To leave it open, set 'login: false'."
         )
     if arguments and _DEBIAN_START not in observe(node, "systemctl", "show", "-p", "ExecStart", UNIT).text:
         raise RefusedError(

@@ -24,7 +24,7 @@ class Monitoring:
         email: Addresses that get a mail for each alert. Without a webhook it is required, and `[]` sends no mail.
         mail_server: The server that takes these mails without a login.
         webhook: A URL that gets each alert as JSON. It often has a token, so it is a secret.
-        login: Prometheus asks for a password. It does by default, but one that also serves others needs your decision.
+        login: Prometheus asks for a password, and uses HTTPS. It does by default, but one that also serves others needs your decision.
     """
 
     key: ClassVar[str] = "monitoring"

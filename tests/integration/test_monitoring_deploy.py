@@ -17,6 +17,7 @@ from nornir_stack.tasks.galera.status import status
 from nornir_stack.tasks.maintenance.check_health import check_health
 from nornir_stack.tasks.monitoring.deploy import deploy
 from nornir_stack.tasks.monitoring.prometheus import DASHBOARDS
+from nornir_stack.tasks.monitoring.server.https import CA_FILE
 from nornir_stack.tasks.monitoring.server.login import PASSWORD_FILE
 from nornir_stack.tasks.monitoring.settings import FOLDER
 from tests import CASES_DIR
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 _PACKAGES = ("prometheus", "prometheus-alertmanager", "prometheus-mysqld-exporter", "prometheus-node-exporter")
 _ALERT_SECONDS = 150.0  # Prometheus asks after 2 seconds, and the alert waits a minute.
 _LOGIN = f"admin:$(cat {PASSWORD_FILE})@localhost"  # the shell puts the password into a URL
-_QUERY = f"promtool query instant http://{_LOGIN}:9090"
+_QUERY = f"SSL_CERT_FILE={CA_FILE} promtool query instant https://{_LOGIN}:9090"
 # A Prometheus that others set up, for a shop. It asks more often than Debian's.
 OTHERS = """\
 global:
@@ -105,7 +106,8 @@ def test_a_dead_member_is_an_alert_until_it_returns(lab: Lab, nr: Nornir) -> Non
     deploy_twice(lab, nr)
     connections = [lab.enter("db1", "bash", "-c", f": </dev/tcp/{address(lab, 'mon1')}/{port}") for port in (9090, 9093)]
     assert [connection.returncode for connection in connections] == [0, 1]  # Alertmanager shows the webhook
-    assert lab.enter("mon1", "promtool", "query", "instant", "http://localhost:9090", "up").returncode
+    for url in ("https://localhost:9090", f"http://{_LOGIN}:9090"):
+        assert lab.enter("mon1", "sh", "-c", f"SSL_CERT_FILE={CA_FILE} promtool query instant {url} up").returncode
     assert lab.enter("mon1", "amtool", "--alertmanager.url=http://localhost:9093", "config", "show").returncode
     replay_cases(lab)
     evaluate_dashboards(lab)

@@ -32,8 +32,8 @@ def login_header(node: Node) -> dict[str, str]:
     return {"Authorization": "Basic " + b64encode(f"{USER}:{password.reveal()}".encode()).decode()}
 
 
-def write_login(node: Node) -> None:
-    """Write the password and its hash. A password that the operator has put into the file stays. Both programs need no restart."""
+def write_login(node: Node) -> str:
+    """Write the password, and return the web configuration with its hash. A password of the operator stays, and needs no restart."""
     password = read_password(node) or Secret(literal=secrets.token_urlsafe(24))
     word = password.reveal().encode()
     if len(word) > _MAX_BYTES:
@@ -44,6 +44,7 @@ def write_login(node: Node) -> None:
         hashed = bcrypt.hashpw(word, bcrypt.gensalt(rounds=10)).decode()
         text = json.dumps({"basic_auth_users": {USER: hashed}}) + "\n"
     write_own_file(node, WEB_CONFIG, text, mode="0640", owner="root:prometheus")
+    return text
 
 
 def _accepts(text: str, word: bytes) -> bool:

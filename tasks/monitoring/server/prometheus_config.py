@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from nornir.core.inventory import Host, Inventory
@@ -12,6 +12,7 @@ from ruamel.yaml.error import YAMLError
 from nornir_stack import RefusedError, settings_of, shell_hosts
 from nornir_stack.tasks.galera.door import Galera
 from nornir_stack.tasks.monitoring.exporters import exporter_ports
+from nornir_stack.tasks.monitoring.server.https import CA_FILE
 from nornir_stack.tasks.monitoring.server.login import PASSWORD_FILE, USER
 from nornir_stack.tasks.monitoring.settings import ALERTMANAGER_PORT, FOLDER, MONITORING, PROMETHEUS_PORT
 from nornir_stack.tasks.vm.door import address_for_clients
@@ -32,6 +33,8 @@ _ENTRIES: Mapping[str, tuple[Any, tuple[str, ...]]] = {
 _ALERTING = ("alertmanagers:", "- static_configs:", f"  - targets: ['localhost:{ALERTMANAGER_PORT}']")
 _LOGIN = {"username": USER, "password_file": PASSWORD_FILE}
 _LOGIN_LINE = f"basic_auth: {{username: {USER}, password_file: {PASSWORD_FILE}}} {_MARK}"
+_HTTPS = {"scheme": "https", "tls_config": {"ca_file": CA_FILE}}
+_HTTPS_LINES = (f"scheme: https {_MARK}", f"tls_config: {{ca_file: {CA_FILE}}} {_MARK}")
 _LOCAL_TARGET = re.compile(rf"(localhost|127\.0\.0\.1|\[::1\]):({PROMETHEUS_PORT}|{ALERTMANAGER_PORT})")
 _USUAL_JOBS = frozenset({JOB, "prometheus", "node"})  # ours, and those of Debian's file
 
@@ -77,17 +80,48 @@ def add_logins(text: str, *, path: str) -> str:
     Raises:
         RefusedError: An entry has a form to which a line cannot be added. The error has the line.
     """
+    where = f"the ports {PROMETHEUS_PORT} and {ALERTMANAGER_PORT}"
+    return _extend(text, _list_callers, {"basic_auth": _LOGIN}, (_LOGIN_LINE,), path=path, where=where)
+
+
+def set_https(text: str, *, path: str, is_on: bool) -> str:
+    """Let Prometheus use HTTPS wherever it calls itself, or remove our lines for that.
+
+    Raises:
+        RefusedError: An entry has a form to which the lines cannot be added, or it also reads Alertmanager.
+    """
+    if not is_on:
+        return "".join(line for line in text.splitlines(keepends=True) if line.strip() not in _HTTPS_LINES)
+    for job in _list_plain_jobs(_parse(text, path)):
+        if ALERTMANAGER_PORT in _list_ports(job):
+            raise RefusedError(
+                f"{path}: Prometheus gets HTTPS, and Alertmanager does not. Split the job '{job.get('job_name')}'."
+            )
+    return _extend(text, _list_plain_jobs, _HTTPS, _HTTPS_LINES, path=path, where=f"the port {PROMETHEUS_PORT}")
+
+
+def _extend(
+    text: str,
+    select: Callable[[Mapping[str, Any]], list[Any]],
+    values: Mapping[str, Any],
+    added: tuple[str, ...],
+    *,
+    path: str,
+    where: str,
+) -> str:
+    """Add lines at the end of the selected entries. `values` is what these lines mean."""
     expected = _parse(text, path)
-    for entry in _list_callers(expected):
-        entry["basic_auth"] = _LOGIN
+    for entry in select(expected):
+        entry.update(values)
     lines = text.splitlines()
-    places = [(entry.lc.line, entry.lc.col) for entry in _list_callers(YAML(pure=True).load(text) or {})]
+    places = [(entry.lc.line, entry.lc.col) for entry in select(YAML(pure=True).load(text) or {})]
     for start, column in sorted(places, reverse=True):
-        lines.insert(_find_end(lines, start, column), " " * column + _LOGIN_LINE)
+        end = _find_end(lines, start, column)
+        lines[end:end] = _indent(added, column).splitlines()
     new = _indent(tuple(lines), 0) if places else text
-    if _parse(new, path, added=(_LOGIN_LINE,)) != expected:
-        problem = f"{path} has an unusual form, so nothing was changed. Add this line to each entry for the ports"
-        raise RefusedError(f"{problem} {PROMETHEUS_PORT} and {ALERTMANAGER_PORT} of localhost:\n{_LOGIN_LINE}")
+    if _parse(new, path, added=added) != expected:
+        problem = f"{path} has an unusual form, so nothing was changed. Set this in each entry for {where} of localhost:"
+        raise RefusedError("\n".join([problem, *added]))
     return new
 
 
@@ -106,11 +140,25 @@ def _list_callers(data: Mapping[str, Any]) -> list[Any]:
     return [entry for entry in entries if _is_local(entry) and "basic_auth" not in entry and "authorization" not in entry]
 
 
+def _list_plain_jobs(data: Mapping[str, Any]) -> list[Any]:
+    """List the jobs in which Prometheus reads itself without HTTPS."""
+    local = [job for job in data.get("scrape_configs") or [] if _is_local(job)]
+    return [job for job in local if PROMETHEUS_PORT in _list_ports(job) and job.get("scheme") != "https"]
+
+
+def _list_ports(entry: Mapping[str, Any]) -> list[int]:
+    return [int(target.rpartition(":")[2]) for target in _list_static_targets(entry)]
+
+
+def _list_static_targets(entry: Mapping[str, Any]) -> list[str]:
+    return [str(target) for group in entry.get("static_configs") or [] for target in group.get("targets") or []]
+
+
 def _is_local(entry: Mapping[str, Any]) -> bool:
     """Tell whether all targets of an entry are our two programs. No other target may get the password."""
-    targets = [target for group in entry.get("static_configs") or [] for target in group.get("targets") or []]
+    targets = _list_static_targets(entry)
     has_others = any(key.endswith("_sd_configs") or key == "relabel_configs" for key in entry)
-    return bool(targets) and not has_others and all(_LOCAL_TARGET.fullmatch(str(target)) for target in targets)
+    return bool(targets) and not has_others and all(_LOCAL_TARGET.fullmatch(target) for target in targets)
 
 
 def _find_end(lines: list[str], start: int, column: int) -> int:

@@ -13,6 +13,7 @@ from nornir_stack.tasks.monitoring.alertmanager import alertmanager
 from nornir_stack.tasks.monitoring.deploy import deploy
 from nornir_stack.tasks.monitoring.exporters import exporter_account, node_exporter
 from nornir_stack.tasks.monitoring.prometheus import CONFIG, prometheus
+from nornir_stack.tasks.monitoring.server.https import HTTPS_CONFIG
 from nornir_stack.tasks.monitoring.server.login import PASSWORD_FILE, WEB_CONFIG
 from tests.unit.fleets import fleet
 from tests.unit.galera.backed_up_cluster import BALANCER, Cluster
@@ -72,8 +73,12 @@ def test_a_deployment(site: Site) -> None:
     assert site["db2"].statements == []
     restart = site.changes.index("mon1: systemctl try-restart prometheus.service")
     assert "alertmanager" in " ".join(site.changes[restart:])
-    for unit in ("prometheus.service.d/nornir-stack-login", "prometheus-alertmanager.service.d/nornir-stack"):
-        assert f"--web.config.file={WEB_CONFIG}" in site["mon1"].files[f"/etc/systemd/system/{unit}.conf"]
+    configs = {
+        "prometheus.service.d/nornir-stack-login": HTTPS_CONFIG,
+        "prometheus-alertmanager.service.d/nornir-stack": WEB_CONFIG,
+    }
+    for unit, config in configs.items():
+        assert f"--web.config.file={config}" in site["mon1"].files[f"/etc/systemd/system/{unit}.conf"]
     assert "- job_name: shop\n" in site["mon1"].files[CONFIG]
     assert [check.stdin for check in site["mon1"].commands("promtool")] == [site["mon1"].files[CONFIG]]
 
@@ -96,14 +101,14 @@ def test_alerts_need_a_receiver(site: Site) -> None:
 def test_the_password_stays(site: Site) -> None:
     """The operator may choose another one. Prometheus reads it without a restart, and only reloads after a change."""
     site.run(prometheus, on=MON1)
-    site["mon1"].answer("read the arguments of Prometheus", f"/usr/bin/prometheus\n--web.config.file={WEB_CONFIG}\n")
+    site["mon1"].answer("read the arguments of Prometheus", f"/usr/bin/prometheus\n--web.config.file={HTTPS_CONFIG}\n")
     site["mon1"].answer("-newermt")
     assert site.run(prometheus, on=MON1).changed == ()
     site["mon1"].files[PASSWORD_FILE] = "the-word-of-the-operator\n"
     site["mon1"].files[CONFIG] = OTHERS
     assert reasons(site.run(prometheus, on=MON1)) == ""
     assert bcrypt.checkpw(
-        b"the-word-of-the-operator", json.loads(site["mon1"].files[WEB_CONFIG])["basic_auth_users"]["admin"].encode()
+        b"the-word-of-the-operator", json.loads(site["mon1"].files[HTTPS_CONFIG])["basic_auth_users"]["admin"].encode()
     )
     assert site.changes[-1] == "mon1: systemctl reload -- prometheus.service"
 
@@ -119,6 +124,16 @@ def test_a_login_does_not_lock_out_others_by_surprise(site: Site) -> None:
     settings["monitoring"] = {"email": [], "login": False}
     assert reasons(site.run(prometheus, on=MON1)) == ""
     assert [path for path in site["mon1"].files if "prometheus.service.d" in path] == []
+
+
+def test_https_ends_with_the_login(site: Site) -> None:
+    """Otherwise Prometheus and our check would ask in HTTPS for a page without it."""
+    site["mon1"].files[CONFIG] = f"{OTHERS}  static_configs:\n  - targets: [localhost:9090]\n"
+    site.run(prometheus, on=MON1)
+    assert "scheme: https" in site["mon1"].files[CONFIG]
+    site.nr.inventory.hosts["mon1"].data["monitoring"] = {"email": [], "login": False}
+    assert reasons(site.run(prometheus, on=MON1)) == ""
+    assert ("https" in site["mon1"].files[CONFIG], HTTPS_CONFIG in site["mon1"].files) == (False, False)
 
 
 def test_a_rejected_configuration_is_not_written(site: Site) -> None:

@@ -1,18 +1,22 @@
 """The login and the limits of alerts, with the real Prometheus and Alertmanager on the loopback interface."""
 
 import json
+import socket
+import ssl
 from base64 import b64encode
 from contextlib import ExitStack
-from http.client import HTTPConnection
+from http.client import HTTPConnection, HTTPSConnection
 
 import pytest
 
-from nornir_stack import RefusedError
+from nornir_stack import Node, RefusedError
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.monitoring.prometheus import CONFIG, RULES, prometheus
 from nornir_stack.tasks.monitoring.server.alert_limits import list_limits, render_rules
+from nornir_stack.tasks.monitoring.server.https import CA_FILE, CERTIFICATE_FILE, HTTPS_CONFIG
 from nornir_stack.tasks.monitoring.server.login import PASSWORD_FILE, WEB_CONFIG
-from nornir_stack.tasks.monitoring.server.prometheus_config import add_alertmanager, add_logins
+from nornir_stack.tasks.monitoring.server.prometheus_api import read_page
+from nornir_stack.tasks.monitoring.server.prometheus_config import add_alertmanager, add_logins, set_https
 from nornir_stack.tasks.monitoring.settings import FOLDER
 from tests import CASES_DIR
 from tests.unit.fleets import fleet
@@ -41,9 +45,11 @@ scrape_configs:
 ALWAYS = "groups: [{name: test, rules: [{alert: Always, expr: 'up{job=\"prometheus\"} == 1'}]}]\n"
 
 
-def get(port, path, password=""):
+def get(port, path, password="", tls=None):
     headers = {"Authorization": f"Basic {b64encode(f'admin:{password}'.encode()).decode()}"} if password else {}
-    connection = HTTPConnection("127.0.0.1", port, timeout=30)
+    connection = (
+        HTTPSConnection("127.0.0.1", port, timeout=30, context=tls) if tls else HTTPConnection("127.0.0.1", port, timeout=30)
+    )
     try:
         connection.request("GET", path, headers=headers)
         answer = connection.getresponse()
@@ -56,11 +62,11 @@ def get(port, path, password=""):
 
 @pytest.mark.heavy
 def test_both_programs_ask_for_the_password(scripted, tmp_path):
-    """Prometheus still reads itself, and its alert about that arrives. No local user sees the webhook."""
+    """Prometheus still reads itself, and its alert about that arrives. No local user sees the webhook, and no listener the password."""
     site = build_site(scripted, [])
     site["mon1"].files[CONFIG] = DEBIAN
     assert reasons(site.run(prometheus, on=MON1)) == ""
-    for path in (CONFIG, WEB_CONFIG, PASSWORD_FILE):
+    for path in (CONFIG, WEB_CONFIG, PASSWORD_FILE, HTTPS_CONFIG, CA_FILE, CERTIFICATE_FILE):
         (tmp_path / path.rpartition("/")[2]).write_text(site["mon1"].files[path].replace(FOLDER, str(tmp_path)))
     (tmp_path / "test.rules.yml").write_text(ALWAYS)
     (tmp_path / "alertmanager.yml").write_text("route: {receiver: nobody}\nreceivers: [{name: nobody}]\n")
@@ -73,10 +79,32 @@ def test_both_programs_ask_for_the_password(scripted, tmp_path):
         )
         stack.enter_context(running("prometheus-alertmanager", login, *options))
         options = (f"--config.file={tmp_path}/prometheus.yml", f"--storage.tsdb.path={tmp_path}/data")
-        stack.enter_context(running("prometheus", login, *options))
+        stack.enter_context(running("prometheus", f"--web.config.file={tmp_path}/https.yml", *options))
         wait_for(lambda: "Always" in get(9093, "/api/v2/alerts", password)[1], 120, "the alert")
-        for port, path in ((9090, "/api/v1/targets"), (9093, "/api/v2/status")):
-            assert [get(port, path, word)[0] for word in ("", "wrong", password)] == [401, 401, 200]
+        verified = ssl.create_default_context(cafile=tmp_path / "ca.pem")
+        for port, path, tls in ((9090, "/api/v1/targets", verified), (9093, "/api/v2/status", None)):
+            assert [get(port, path, word, tls)[0] for word in ("", "wrong", password)] == [401, 401, 200]
+        assert get(9090, "/api/v1/targets", password)[0] in {0, 400}
+        query = ("promtool", "query", "instant", f"https://admin:{password}@localhost:9090", "up")
+        assert "=> 1" in read("env", f"SSL_CERT_FILE={tmp_path}/ca.pem", *query)
+        with socket.create_connection(("127.0.0.1", 9090)) as connection:
+            site["mon1"].sockets["127.0.0.1", 9090] = lambda: connection
+            assert "activeTargets" in site.run(read_targets, on=MON1).value(read_targets, "mon1")
+
+
+def read_targets(task):
+    node = Node(task)
+    return node.result(read_page(node, 9090, "/api/v1/targets"))
+
+
+def test_only_prometheus_is_asked_in_https():
+    text = set_https(DEBIAN, path="p", is_on=True)
+    assert text.count("scheme: https") == 1
+    assert (set_https(text, path="p", is_on=True), set_https(text, path="p", is_on=False)) == (text, DEBIAN)
+    with pytest.raises(RefusedError, match="Split the job 'prometheus'"):
+        set_https(DEBIAN.replace("'localhost:9090'", "'localhost:9090', 'localhost:9093'"), path="p", is_on=True)
+    with pytest.raises(RefusedError, match="unusual form"):
+        set_https(DEBIAN.replace("# a comment", "scheme: http"), path="p", is_on=True)
 
 
 def test_only_the_own_programs_get_the_password():
