@@ -32,6 +32,16 @@ def request(service: str, method: str, path: str, **more: Any) -> int:
     return int(session.request(path, method, endpoint_filter=endpoint, headers=headers, raise_exc=False, **more).status_code)
 
 
+def reserve_volume() -> list[int]:
+    """Create and delete an attachment, as the delayed offload of a shelved instance does."""
+    endpoint = {"service_type": "volumev3", "interface": "internal"}
+    headers = {"X-Service-Token": session.get_token(), "OpenStack-API-Version": "volume 3.44"}
+    body = {"attachment": {"volume_uuid": volume, "instance_uuid": server}}
+    created = session.post("/attachments", endpoint_filter=endpoint, headers=headers, json=body)
+    deleted = session.delete(f"/attachments/{created.json()['attachment']['id']}", endpoint_filter=endpoint, headers=headers)
+    return [created.status_code, deleted.status_code]
+
+
 def use_broker(method: str, *arguments: str, vhost: str = "/") -> int:
     tls = {"ca_certs": keystone["cafile"], "cert_reqs": ssl.CERT_REQUIRED, "server_hostname": broker.hostname}
     address = f"{broker.hostname}:{broker.port}"
@@ -50,6 +60,7 @@ statuses = {
     "show the volume": request("volumev3", "GET", f"/volumes/{volume}"),
     "show the network": request("network", "GET", f"/v2.0/networks/{network}"),
     "bind the own queue": use_broker("queue_bind", own_queue, "nova", own_queue),
+    "reserve the volume": reserve_volume(),
     "create a user": request("identity", "POST", "/users", json={"user": {"name": "made-by-a-node"}}),
     "list all servers": request("compute", "GET", "/servers?all_tenants=1"),
     "list the compute services": request("compute", "GET", "/os-services"),

@@ -80,6 +80,7 @@ def test_the_logins_of_a_compute_node_are_no_administrators(cloud: Cloud) -> Non
         "show the volume": 200,
         "show the network": 200,
         "bind the own queue": 200,
+        "reserve the volume": [200, 200],
         "create a user": 403,
         "list all servers": 403,
         "list the compute services": 403,
@@ -95,6 +96,19 @@ def test_the_logins_of_a_compute_node_are_no_administrators(cloud: Cloud) -> Non
     }
     wait_for(lambda: alice(lambda c: all(each.id != volume for each in c.block_storage.volumes())), 120, "the deletion")
     assert cloud.address(HELLO) in str(alice(lambda c: c.compute.get_server(server).addresses))
+
+
+@pytest.mark.parametrize("new_defaults", ["true", "false"])
+def test_a_node_passes_no_more_rules_of_nova_than_a_stranger(cloud: Cloud, new_defaults: str) -> None:
+    """It may only show a server, whatever `enforce_new_defaults` is. People have the rights that Nova gives them."""
+    program = Path(__file__).with_name("node_rules.py").read_text()
+    passed, usual = (
+        json.loads(enter(cloud.lab, "control1", '/usr/bin/python3 -c "$@" 2>/dev/null', program, new_defaults, folder))
+        for folder in ("/etc/nova/policy.d", "/var/empty")
+    )
+    assert set(passed["node"]) - set(passed["stranger"]) == {"os_compute_api:servers:show"}
+    for user in ("admin", "member", "reader", "other role", "stranger"):
+        assert passed[user] == usual[user]
 
 
 def test_other_controllers_answer_while_an_api_loads(cloud: Cloud) -> None:

@@ -29,11 +29,12 @@ _NEUTRON = {
     # This gives a port to an instance. neutron-lib 3.18 asks for this rule, but Neutron 26.0 has none, and takes `default` instead.
     "update_port:device_id": f"rule:default or {_NODE}",
 }
+# These two rules are not overridden, so they carry the meaning of `enforce_new_defaults`. No node passes them.
+_CINDER_MEMBER, _CINDER_READER = "rule:volume:update", "rule:volume:get_all"
 # By default, anybody may do this with what Cinder shows to them.
 _OPEN_IN_CINDER = (
     "volume:create",
     "volume:create_from_image",
-    "volume:attachment_create",
     "volume:accept_transfer",
     "backup:create",
     "group:create",
@@ -47,19 +48,32 @@ _CINDER = {
     "context_is_admin": f"role:admin or {_NODE}",
     "admin_api": f"role:admin or (is_admin:True and not {_NODE})",
     "admin_or_owner": f"rule:admin_api or (project_id:%(project_id)s and not {_NODE})",
-    **dict.fromkeys(_OPEN_IN_CINDER, f"role:admin or not {_NODE}"),
-    "volume:get": f"rule:admin_or_owner or {_NODE}",
-    "volume:delete": f"rule:admin_or_owner or {_NODE}",  # delete_on_termination
-    "volume:attachment_delete": f"rule:admin_or_owner or {_NODE}",
-    "volume_extension:volume_encryption_metadata": f"rule:admin_or_owner or {_NODE}",
+    **dict.fromkeys(_OPEN_IN_CINDER, _CINDER_MEMBER),
+    "volume:get": f"{_CINDER_READER} or {_NODE}",
+    "volume:delete": f"{_CINDER_MEMBER} or {_NODE}",  # delete_on_termination
+    "volume:attachment_delete": f"{_CINDER_MEMBER} or {_NODE}",
+    # With `shelved_offload_time`, a periodic task replaces each attachment by a reservation (`_terminate_volume_connections`).
+    "volume:attachment_create": f"{_CINDER_MEMBER} or {_NODE}",
+    "volume:multiattach_bootable_volume": f"{_CINDER_MEMBER} or {_NODE}",
+    "volume_extension:volume_encryption_metadata": f"{_CINDER_READER} or {_NODE}",
 }
+_NOVA_MEMBER, _NOVA_READER = f"rule:project_member_api and not {_NODE}", f"rule:project_reader_api and not {_NODE}"
 # Nova's database shows the instances of other projects only with `is_admin` (nova/db/main/api.py). Neutron's events need that, and
 # so does Ceilometer's agent, which asks for the flavor and the metadata of each instance. Nova evaluates `context_is_admin` once to
 # set the flag (nova/context.py), and again in each rule for administrators. A node passes only the first time.
-# The rules of `enforce_new_defaults = false` would accept the flag alone.
 _NOVA = {
     "context_is_admin": f"role:admin or role:{DELEGATE_ROLE} or ({_NODE} and not is_admin:True)",
     "os_compute_api:servers:show": f"rule:project_reader_or_admin or {_NODE}",
+    # With `enforce_new_defaults = false`, the flag alone would pass these rules. `project_member_api` and `project_reader_api` stay
+    # as they are, because they carry the meaning of that option for all other users.
+    "admin_api": f"rule:context_is_admin or (is_admin:True and not {_NODE})",
+    "admin_or_owner": f"rule:admin_api or (project_id:%(project_id)s and not {_NODE})",
+    "project_member_or_admin": f"rule:context_is_admin or ({_NOVA_MEMBER})",
+    "project_reader_or_admin": f"rule:context_is_admin or ({_NOVA_READER})",
+    "os_compute_api:os-server-shares:create": _NOVA_MEMBER,
+    "os_compute_api:os-server-shares:delete": _NOVA_MEMBER,
+    "os_compute_api:os-server-shares:index": _NOVA_READER,
+    "os_compute_api:os-server-shares:show": _NOVA_READER,
 }
 POLICIES = {
     "neutron": _NEUTRON,
