@@ -28,9 +28,11 @@ from nornir_stack.tasks.site.backups.disks import remove_snapshots, save_disks, 
 from nornir_stack.tasks.site.backups.expiry import expire_backups
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
+from nornir_stack.tasks.site.backups.keyless import save_keyless_hosts
 from nornir_stack.tasks.site.backups.seals import Place, Seal
 from nornir_stack.tasks.site.backups.space import require_space
 from nornir_stack.tasks.site.backups.store import (
+    KEYLESS_HOSTS,
     SAVED_HOSTS,
     Store,
     get_store,
@@ -159,7 +161,8 @@ def _save_cloud(
         instances, disks = choose_disks(run, projects, controller=controller, ceph_host=store.manager)
         require_space(run, store, disks)
         run.stage("snapshots", [bind(snapshot_disks, disks=tuple(disks))], manager)
-        run.stage("files", [bind(save_files, identity=identity)], running)
+        run.stage("files", [bind(save_files, identity=identity)], running - KEYLESS_HOSTS)
+        save_keyless_hosts(run, running, identity, manager=store.manager)
         run.stage("send databases", [bind(save_databases, identity=identity)], hosts(plan.member))
         run.stage("disks", [bind(save_disks, disks=disks, identity=identity)], manager)
     finally:

@@ -17,7 +17,16 @@ from nornir_stack.tasks.openstack.door import (
     finish_restore,
     get_topology,
 )
-from nornir_stack.tasks.site.backups.catalog import DATABASES, DISK, FILES, Backup, Manifest, choose_backup, describe_backup
+from nornir_stack.tasks.site.backups.catalog import (
+    DATABASES,
+    DISK,
+    FILES,
+    PACKED,
+    Backup,
+    Manifest,
+    choose_backup,
+    describe_backup,
+)
 from nornir_stack.tasks.site.backups.disks import list_disks, remove_snapshots, restore_disks
 from nornir_stack.tasks.site.backups.files import OLD_SYSTEM, check_saved_driver, fetch_databases, restore_files
 from nornir_stack.tasks.site.backups.host_state import (
@@ -35,6 +44,7 @@ from nornir_stack.tasks.site.backups.integrity import (
     loss_problems,
     refuse_with_alternative,
 )
+from nornir_stack.tasks.site.backups.keyless import restore_keyless_hosts, set_archives_aside
 from nornir_stack.tasks.site.backups.restore_plan import (
     alive_blockers,
     begun_label,
@@ -44,7 +54,14 @@ from nornir_stack.tasks.site.backups.restore_plan import (
     stopped_warnings,
     with_earlier_systems,
 )
-from nornir_stack.tasks.site.backups.store import SAVED_HOSTS, backup_manifest, get_store, read_from, require_whole_cloud
+from nornir_stack.tasks.site.backups.store import (
+    KEYLESS_HOSTS,
+    SAVED_HOSTS,
+    backup_manifest,
+    get_store,
+    read_from,
+    require_whole_cloud,
+)
 from nornir_stack.tasks.site.backups.store_access import open_store
 from nornir_stack.tasks.site.deploy_cloud import check_site, deploy_databases, deploy_storage
 from nornir_stack.tasks.site.list_backups import read_contents
@@ -150,12 +167,18 @@ def _restore_data(run: Run, states: Mapping[str, HostState], backup: Backup, man
     # Before the first disk, so that a later run cannot add the disks of another backup.
     run.stage("mark as begun", [bind(mark_restore, label=backup.label, phase=BEGUN)], hosts(*empty))
     cloud.create_pools(run)
-    run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(get_store(inventory).manager))
+    manager = get_store(inventory).manager
+    run.stage("disks", [remove_snapshots, bind(restore_disks, disks=backup.disks)], hosts(manager))
+    keyless = KEYLESS_HOSTS.resolve(inventory)
     for host, uuid in manifest.compute_ids.items():
-        if host in empty and FILES + host not in backup.parts:  # it was down during the backup
+        gets_files = FILES + host in backup.parts or (host in keyless and PACKED + FILES + host in backup.parts)
+        if host in empty and not gets_files:  # it was down during the backup, or had fewer roles
             cloud.restore_identity(run, host, uuid)
+    set_archives_aside(run, hosts(*empty), backup.parts)
+    restore_keyless_hosts(run, hosts(*empty), backup.parts, manager=manager)
     has_files = bind(mark_restore, label=backup.label, phase=HAS_FILES)
-    run.stage("files", [bind(restore_files, parts=backup.parts), has_files], hosts(*empty))
+    run.stage("mark files", [has_files], hosts(*empty) & KEYLESS_HOSTS)
+    run.stage("files", [bind(restore_files, parts=backup.parts), has_files], hosts(*empty) - KEYLESS_HOSTS)
     cloud.reset_clients(run)
 
     member = CLOUD_DB.resolve(inventory)[0]

@@ -11,6 +11,8 @@ from nornir_stack.tasks.storage.door import BackupBucket
 from nornir_stack.text import did_you_mean
 
 DEFAULT_FOLDER = "/var/backups/cloud"
+RELAY_PIECE_BYTES = 8 << 20  # of a file that travels between two hosts through this machine
+RELAY_PIECE_SECONDS = 600.0
 
 
 @dataclass(frozen=True, kw_only=True)

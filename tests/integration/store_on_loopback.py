@@ -30,7 +30,8 @@ from nornir_stack.tasks.galera.door import GALERA_BACKUP_FOLDER
 from nornir_stack.tasks.keys.master_secret import RECORD, derive, next_secret
 from nornir_stack.tasks.site.backups.catalog import DATABASES, Manifest
 from nornir_stack.tasks.site.backups.disks import remove_snapshots, snapshot_disks
-from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, fetch_databases, remove_work_folder, save_files
+from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, OLD_SYSTEM, fetch_databases, remove_work_folder, save_files
+from nornir_stack.tasks.site.backups.keyless import restore_keyless_hosts
 from nornir_stack.tasks.site.backups.store import SSH_CONFIG
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
 from nornir_stack.tasks.storage.door import LABEL_TIME, BackupBucket, keep_versions
@@ -51,6 +52,10 @@ OWNER = {"name": "owner", "credentials": [{"accessKey": "owner", "secretKey": S3
 S3_USERS = {"identities": [OWNER, *backup_lab.S3_USERS["identities"]]}
 RIGHTS = ["s3:DeleteObjectVersion", "s3:PutBucketVersioning", "s3:PutLifecycleConfiguration"]
 DENIAL = {"Effect": "Deny", "Principal": "*", "Action": RIGHTS, "Resource": ["arn:aws:s3:::backups", "arn:aws:s3:::backups/*"]}
+INSTANCES = Path("/var/lib/data/instances")
+NODE_FILES = """mkdir -p /etc/nova /var/lib/nova "$1/one"; ln -s "$1" /var/lib/nova/instances; echo by hand >/etc/nova/nova.conf
+cd "$1/one"; head -c 17M /dev/urandom >disk; truncate -s 30M disk; chmod 640 disk; ln -s disk link; : >'an empty file'
+chown -hR nobody ."""
 
 
 def shell(script, *values, check=True, **environment):
@@ -121,7 +126,7 @@ class Cloud:
     def run(self, command, **options):
         with nornir_stack.open(self.folder / "inventory") as nr:
             nr.inventory.hosts["shop"].data["site_backup"] = self.settings
-            for name in ("host1", "control1", "vault"):
+            for name in {"host1", "control1", "vault", "node"} & set(nr.inventory.hosts):
                 nr.inventory.hosts[name].data["connection"] = "local"
             for name, address in self.changes.items():
                 nr.inventory.hosts[name].hostname = address
@@ -277,6 +282,46 @@ def test_a_copy_writes_nothing_and_a_successor_goes_on(cloud):
     assert stored_files() == before
     well(cloud.back_up(3, confirm=refusal.rpartition("confirm=")[2][:8]))
     well(cloud.back_up(2))
+
+
+def describe_instances():
+    found = {}
+    for path in INSTANCES.rglob("*"):
+        state = path.lstat()
+        content = (path.read_bytes(), os.listxattr(path)) if path.is_file(follow_symlinks=False) else path.resolve()
+        found[path] = (state.st_mode, state.st_uid, content)
+    return found
+
+
+@pytest.mark.parametrize("store", ["host", "bucket", "of 0.1.0"])
+def test_the_files_of_a_compute_node_come_back(cloud, monkeypatch, request, store):
+    """Its instances are on another disk, behind a link. One has a local disk, which takes several pieces."""
+    if store == "bucket":
+        cloud.settings = {"bucket": request.getfixturevalue("minio")}
+    with (cloud.folder / "inventory/hosts.yaml").open("a") as file:
+        file.write("node: {hostname: 192.0.2.77, groups: [compute]}\n")
+    shell(NODE_FILES, INSTANCES)
+    before = describe_instances()
+    if store == "of 0.1.0":
+        well(cloud.back_up(3))
+        for part, paths in {"system": "/etc", "files": f"/etc/nova /var/lib/nova/instances {INSTANCES}"}.items():
+            cloud.restic(f"backup --tag label={cloud.label(2)},origin=first,timeline={cloud.timeline},part={part}:node {paths}")
+        cloud.add_unsealed(2)
+    else:
+        well(cloud.back_up(2))
+        well(cloud.run(site.verify_backups()))
+
+    def restore_node(run, _states, backup, _manifest):
+        restore_keyless_hosts(run, hosts("node"), backup.parts, manager="host1")
+        raise RefusedError(FETCHED)
+
+    monkeypatch.setattr(import_module("nornir_stack.tasks.site.restore"), "_check_hosts", restore_node)
+    shell('rm -rf /etc/nova /var/lib/nova "$@"', INSTANCES.parent, RECORD)
+    assert FETCHED in reasons(cloud.run(site.restore(backup=cloud.label(2))))
+    assert describe_instances() == before
+    assert Path("/var/lib/nova/instances").resolve() == INSTANCES
+    assert Path("/etc/nova/nova.conf").read_text() == Path(OLD_SYSTEM, "etc/nova/nova.conf").read_text() == "by hand\n"
+    assert not Path(OLD_SYSTEM + SSH_CONFIG).exists()
 
 
 @pytest.fixture

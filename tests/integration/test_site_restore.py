@@ -58,6 +58,9 @@ AS_ADMIN = (
     f" OS_USER_DOMAIN_NAME=Default OS_PROJECT_DOMAIN_NAME=Default OS_CACERT={AUTHORITY} OS_PASSWORD={ADMIN}"
 )
 OWN_OPTION = "max_page_size = 777"
+LIST_ACCESS = (
+    "ls -d /etc/nornir-stack/backup /var/backups/*/etc/nornir-stack/backup /var/cache/nornir-stack/restic 2>/dev/null || :"
+)
 SAVE_KEYS = """mkdir /root/keys && cd /root/keys && cp /var/lib/ceph/mon/ceph-host1/keyring mon. || exit
 for name in mgr.host1 client.admin client.glance client.nova client.cinder; do ceph auth get $name >$name || exit; done"""
 TRY_KEYS = """cd /root/keys; for name in *; do
@@ -174,6 +177,7 @@ def test_a_backup_on_the_machine_is_a_warning(cloud: Cloud) -> None:
     assert cloud.run(site.backup(), dry_run=True).exit_code == 3
     assert enter(cloud.lab, "host1", "ls /var/backups/cloud 2>/dev/null; command -v restic || :") == ""
     report = well(cloud.run(site.backup()))
+    assert enter(cloud.lab, "host2", f"{LIST_ACCESS}; command -v restic || :") == ""
     assert (report.exit_code, f"host1:{STORE} is lost with the machine" in health(cloud)) == (3, True)
 
 
@@ -206,6 +210,7 @@ def test_a_backup_on_another_host(cloud: Cloud, tmp_path: Path) -> None:
     for host in HOSTS:  # the records as that commit leaves them
         enter(cloud.lab, host, f"rm -f {LAST_BACKUP}; [ ! -e {RECORD} ] || sed -i '/^format 1$/d' {RECORD}")
     Release(tmp_path / "release").run(cloud.folder, "site.backup")
+    assert enter(cloud.lab, "host2", LIST_ACCESS) != ""
     sizes = [store_size(cloud)]
     report = cloud.run(site.backup())
     assert report.exit_code == 0
@@ -214,7 +219,8 @@ def test_a_backup_on_another_host(cloud: Cloud, tmp_path: Path) -> None:
     assert sizes[1] - sizes[0] < sizes[0] / 3
     assert enter(cloud.lab, "vault", f"grep -rla -e 'dear diary' -e {MASTER} -e keystone {STORE} || :") == ""
     read_a_file = "ssh -F /etc/nornir-stack/backup/ssh_config store cat /etc/passwd </dev/null | grep -ac root: || :"
-    assert enter(cloud.lab, "host2", read_a_file) == "0\n"
+    assert enter(cloud.lab, "control1", read_a_file) == "0\n"
+    assert enter(cloud.lab, "host2", LIST_ACCESS) == ""
     assert enter(cloud.lab, "vault", f"find {STORE} -type f ! -user root") == ""
     assert "nornir-stack-backup" not in enter(cloud.lab, "host1", "rbd ls -l vms; rbd ls -l volumes; rbd ls -l images")
     assert "site.backup" not in health(cloud)
@@ -589,6 +595,7 @@ def test_all_comes_back_on_empty_hosts(cloud: Cloud) -> None:
     measured(f"site.restore on empty hosts: {report.duration:.0f} s, all serves after {time.monotonic() - began:.0f} s")
     assert report.to_json().count("Not restored") == 1
     assert "Not restored: the volume scratch of admin" in report.to_json()
+    assert enter(cloud.lab, "host2", f"test -s /var/backups/before-restore/etc/nova/nova.conf && {{ {LIST_ACCESS}; }}") == ""
 
 
 def test_the_restored_cloud_is_a_whole_cloud(cloud: Cloud) -> None:
@@ -609,4 +616,16 @@ def test_the_restored_cloud_is_a_whole_cloud(cloud: Cloud) -> None:
         wait_for_answer(cloud.address(HELLO), f"echo 'hostname; exit' | nc {name} 23", name)
     assert well(cloud.run(site.deploy_cloud())).changed == ()
     assert "a restore never overwrites a cloud" in reasons(cloud.run(site.restore()))
+
+
+def test_a_compute_node_comes_back_without_access_to_the_store(cloud: Cloud) -> None:
+    """This release has saved its files, as archives."""
+    enter(cloud.lab, "host2", "echo by hand >/etc/nova/note && chown nova: /etc/nova/note")
+    describe = "cat /etc/nova/note /var/lib/nova/compute_id && stat -c '%U:%G %a' /etc/nova/note /var/lib/nova/compute_id"
+    before = enter(cloud.lab, "host2", describe)
     well(cloud.run(site.backup()))
+    lose(cloud, *HOSTS)
+    well(cloud.run(site.restore()))
+    assert enter(cloud.lab, "host2", describe) == before
+    assert enter(cloud.lab, "host2", f"{LIST_ACCESS}; command -v restic || :") == ""
+    wait_for_answer(cloud.address(HELLO), "head -n 1 /dev/vdc", "early")

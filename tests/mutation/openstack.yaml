@@ -58,7 +58,7 @@ dangerous:
     tests: [tests/unit/site/test_convert_cloud.py]
   tasks/site/restore.py:
     danger: Replaces the files and the databases of a cloud.
-    tests: [tests/unit/site/test_restore.py]
+    tests: [tests/unit/site/test_restore.py, tests/unit/site/test_keyless_hosts.py]
   tasks/site/list_backups.py:
     danger: Decides whether a backup can be restored.
     tests: [tests/unit/site/test_backup.py, tests/unit/site/test_restore.py]
@@ -82,7 +82,7 @@ dangerous:
     tests: [tests/unit/site/test_backup_seals.py, tests/unit/site/test_backup.py, tests/unit/site/test_restore.py]
   tasks/site/backups/restore_plan.py:
     danger: Decides whether a restore may overwrite a host.
-    tests: [tests/unit/site/test_restore.py]
+    tests: [tests/unit/site/test_restore.py, tests/unit/site/test_keyless_hosts.py]
   tasks/openstack/backups/plan/agreement.py:
     danger: Chooses the guest that a restored instance follows.
     tests: [tests/unit/openstack/test_restore_agreement.py]
@@ -109,6 +109,12 @@ dangerous:
   tasks/site/backups/disks.py:
     danger: Removes snapshots, and writes disks.
     tests: [tests/unit/site/test_backup.py, tests/unit/site/test_restore.py]
+  tasks/site/backups/keyless.py:
+    danger: Decides on which host the files of an untrusted one are unpacked, and deletes its key.
+    tests: [tests/unit/site/test_keyless_hosts.py]
+  tasks/site/backups/relay.py:
+    danger: Writes what another host sends, which could fill the disk or be incomplete.
+    tests: [tests/unit/site/test_keyless_hosts.py]
   tasks/site/backups/store_access.py:
     danger: Gives the cloud a login on another host.
     tests: [tests/unit/site/test_backup.py]

@@ -19,6 +19,7 @@ from nornir_stack.text import format_size, shorten_list
 
 MANIFEST, SEAL, DATABASES = "manifest", "seal", "databases"
 FILES, SYSTEM, DISK = "files:", "system:", "disk:"  # followed by a host, or by the pool and the name of a disk
+PACKED = "packed-"  # before FILES or SYSTEM: the snapshot has one archive, from a host without access to the store
 _FORMAT = StoredFormat("the backup")  # in its manifest, and in a tag of each part
 
 

@@ -20,7 +20,7 @@ WORK = "/var/lib/nornir-stack/site-backup"
 DATABASE_FOLDER = f"{WORK}/databases"
 OLD_SYSTEM = "/var/backups/before-restore"
 _COPIES = f"{WORK}/copies"
-_SYSTEM_PATHS = ("/etc", "/var/lib/ovn")  # a restore builds OVN's databases from those of Neutron
+SYSTEM_PATHS = ("/etc", "/var/lib/ovn")  # a restore builds OVN's databases from those of Neutron
 _SAVE = read_script("save_files.sh")
 _COPY_DATABASES = read_script("copy_databases.sh")
 _UNPACK = read_script("unpack.sh")
@@ -29,7 +29,7 @@ _UNPACK = read_script("unpack.sh")
 def save_files(task: Task, *, identity: Identity) -> None:
     """Send /etc and the files of this host's services to the store. On a storage node these include Swift's objects."""
     node, inventory = Node(task), task.nornir.inventory
-    _save(node, identity.tags(SYSTEM + node.name), _SYSTEM_PATHS, description="save /etc")
+    _save(node, identity.tags(SYSTEM + node.name), SYSTEM_PATHS, description="save /etc")
     files = service_files(inventory, task.host)
     if files.has_objects:
         node.change(sh(_COPY_DATABASES, _COPIES), description="copy Swift's databases", timeout=3600.0, idempotent=True)

@@ -1,9 +1,9 @@
 """Decide whether a restore may run, and what it has left out. No host is contacted."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from nornir_stack.tasks.site.backups.catalog import SYSTEM, Backup, Manifest
+from nornir_stack.tasks.site.backups.catalog import PACKED, SYSTEM, Backup, Manifest
 from nornir_stack.tasks.site.backups.host_state import HostState
 from nornir_stack.text import join_words, shorten_list
 
@@ -53,7 +53,7 @@ def host_blockers(states: Mapping[str, HostState], manifest: Manifest, controlle
 
 def missing_host_warnings(manifest: Manifest, declared: Collection[str]) -> list[str]:
     """Name the hosts of the backup that the inventory does not have."""
-    saved = [part.removeprefix(SYSTEM) for part in manifest.parts if part.startswith(SYSTEM)]
+    saved = _system_parts(manifest.parts)
     return [
         f"Not restored: the host {host}, because the inventory does not have it. Its instances stay down, and its objects are missing."
         for host in saved
@@ -72,9 +72,14 @@ def stopped_warnings(expected: Collection[str], states: Mapping[str, HostState])
 
 def with_earlier_systems(backup: Backup, backups: Sequence[Backup], hosts: Collection[str]) -> Backup:
     """Add the last saved /etc of each host that was down during a backup. `backups` has the oldest one first."""
-    names = [SYSTEM + host for host in hosts]
-    parts: dict[str, str] = {}
-    for earlier in backups:
+    parts = dict(backup.parts)
+    for earlier in reversed(backups):
         if earlier.origin == backup.origin and earlier.label < backup.label:
-            parts |= {name: snapshot for name, snapshot in earlier.parts.items() if name in names}
-    return replace(backup, parts={**parts, **backup.parts})
+            missing = set(hosts) - set(_system_parts(parts))
+            parts |= {name: earlier.parts[name] for host, name in _system_parts(earlier.parts).items() if host in missing}
+    return replace(backup, parts=parts)
+
+
+def _system_parts(parts: Iterable[str]) -> dict[str, str]:
+    """Return the hosts whose /etc is among these parts, each with the name of its part."""
+    return {part.partition(SYSTEM)[2]: part for part in parts if part.startswith((SYSTEM, PACKED + SYSTEM))}

@@ -1,4 +1,4 @@
-"""The store of the backups, on a host or in a bucket. Each host of the cloud sends its own data there.
+"""The store of the backups, on a host or in a bucket. The trusted hosts of the cloud send their own data there.
 
 Each secret of the cloud has its own repository of restic, because a new password alone would not change the key of the data.
 """
@@ -26,10 +26,19 @@ from nornir_stack import (
     bind,
     hosts,
     read_script,
+    role,
     sh,
 )
 from nornir_stack.tasks.keys.door import derive_all
-from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_CEPH, CLOUD_DB, OPENSTACK_HOSTS, cloud_secret, cloud_settings
+from nornir_stack.tasks.openstack.door import (
+    CLOUD,
+    CLOUD_CEPH,
+    CLOUD_DB,
+    CONTROLLER,
+    OPENSTACK_HOSTS,
+    cloud_secret,
+    cloud_settings,
+)
 from nornir_stack.tasks.site.backups.catalog import (
     MANIFEST,
     Backup,
@@ -44,6 +53,8 @@ from nornir_stack.tasks.storage.door import DAY_SECONDS, BackupBucket, list_buck
 from nornir_stack.tasks.vm.door import VMS
 
 SAVED_HOSTS = OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD_DB
+# Compute and network nodes without another role. The backups would make their root an administrator of the cloud.
+KEYLESS_HOSTS = SAVED_HOSTS - CONTROLLER - role("storage") - CLOUD_CEPH - CLOUD_DB
 USER = "cloud-backup"  # of a storage host
 SSH_FOLDER = "/etc/nornir-stack/backup"
 SSH_CONFIG = f"{SSH_FOLDER}/ssh_config"
@@ -130,7 +141,12 @@ def restic(node: Node, script: str, *values: str, label: str, repository: int = 
     Args:
         repository: By default, the present one.
         is_local: This is the storage host, and restic opens its folder directly, with the right to delete.
+
+    Raises:
+        RefusedError: This host must not get the password.
     """
+    if KEYLESS_HOSTS.matches(node.host) and not is_local:
+        raise RefusedError(f"{node.name} must not get the password of the backups. Use a host with the role ceph.")
     inventory = node.task.nornir.inventory
     store = get_store(inventory)
     repository = repository or present_repository(inventory)

@@ -28,7 +28,17 @@ from nornir_stack.tasks.galera.door import database_product_blockers
 from nornir_stack.tasks.keys.door import derive_public_key, write_private_key
 from nornir_stack.tasks.openstack.door import CLOUD, CLOUD_CEPH, OPENSTACK_HOSTS, address_of, cloud_password
 from nornir_stack.tasks.site.backups.catalog import StoreContents
-from nornir_stack.tasks.site.backups.store import READ_CONTENTS, SERVE, SSH_CONFIG, SSH_FOLDER, USER, get_store, read_from
+from nornir_stack.tasks.site.backups.keyless import take_access
+from nornir_stack.tasks.site.backups.store import (
+    KEYLESS_HOSTS,
+    READ_CONTENTS,
+    SERVE,
+    SSH_CONFIG,
+    SSH_FOLDER,
+    USER,
+    get_store,
+    read_from,
+)
 from nornir_stack.tasks.storage.door import DAY_SECONDS
 
 _HOME = "/var/lib/cloud-backup"
@@ -51,23 +61,26 @@ Host store
 """
 
 
-def open_store(run: Run, clients: Selector) -> StoreContents | None:
-    """Let hosts reach the store, and return its backups. None: the store does not exist yet."""
+def open_store(run: Run, among: Selector) -> StoreContents | None:
+    """Let the trusted ones of these hosts reach the store, and return its backups. None: the store does not exist yet."""
     store = get_store(run.inventory)
     run.refuse(database_product_blockers(run.inventory))
     host_keys: tuple[str, ...] = ()
     if store.host:
         host_keys = read_from(run, store.host, read_host_keys, name="host keys")
         run.stage("storage host", [serve_store], hosts(store.host))
+    take_access(run, among)
+    clients = among - KEYLESS_HOSTS
     run.stage("restic", [bind(install_client, host_keys=host_keys)], clients)
     contents = run.read(READ_CONTENTS, clients, name="store").require_all()
     return next(iter(contents.values()))
 
 
 def renew_store_access(run: Run) -> None:
-    """Let a storage host that has backups accept only the key of the present secret, and only for adding."""
+    """Let a storage host that has backups accept only the key of the present secret, and only for adding. Keyless hosts lose theirs."""
     if not (CLOUD.resolve(run.inventory) and CLOUD_CEPH.resolve(run.inventory)):
         return
+    take_access(run, KEYLESS_HOSTS)
     store = get_store(run.inventory)
     if not store.host:
         return

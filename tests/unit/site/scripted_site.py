@@ -76,7 +76,7 @@ def sealed(identity: Identity, key: bytes, *, time: int = 0, place: Place = ELSE
 
 
 class SavedCloud:
-    """A cloud with an image, a volume and an instance.
+    """A cloud with an image, a volume and an instance. `node` has the roles of one more host.
 
     Attributes:
         stored: The snapshots in the store. None: it does not exist.
@@ -84,7 +84,14 @@ class SavedCloud:
     """
 
     def __init__(
-        self, scripted: Script, monkeypatch: pytest.MonkeyPatch, folder: Path, *, machines: int = 1, **settings: object
+        self,
+        scripted: Script,
+        monkeypatch: pytest.MonkeyPatch,
+        folder: Path,
+        *,
+        machines: int = 1,
+        node: str = "",
+        **settings: object,
     ) -> None:
         if machines == 1:
             init_cloud(folder)
@@ -93,6 +100,7 @@ class SavedCloud:
             open_cloud(folder / "inventory", machines, {"\ndemo: #": "\nshop: #"})
         with (folder / "inventory/hosts.yaml").open("a") as file:
             file.write("vault: {hostname: vault.example.net}\n" if settings.get("host") == "vault" else "")
+            file.write(f"node: {{hostname: 192.0.2.77, groups: [{node}]}}\n" if node else "")
         nr = nornir_stack.open(folder / "inventory")
         nr.inventory.hosts["shop"].data["site_backup"] = settings
         self.site = scripted(nr)

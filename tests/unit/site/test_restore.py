@@ -71,8 +71,11 @@ def step(name: str, run: Run, *_: object) -> None:
 
 @pytest.fixture
 def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> SavedCloud:
+    return with_empty_hosts(SavedCloud(scripted, monkeypatch, tmp_path), monkeypatch)
+
+
+def with_empty_hosts(cloud: SavedCloud, monkeypatch: pytest.MonkeyPatch) -> SavedCloud:
     """Return empty hosts and a store with one backup. The instance runs as soon as its disk is back."""
-    cloud = SavedCloud(scripted, monkeypatch, tmp_path)
     module = import_module("nornir_stack.tasks.site.restore")
     cloud.records, cloud.guests = Records(projects={"p1": "main"}), ()
     passwords = Stage("create databases", [note_task("set_database_passwords")], hosts("control1"))
@@ -90,7 +93,7 @@ def cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> 
     stand_in(monkeypatch, list_compute_nodes, lambda task: Node(task).result(ComputeNodes(())))
     cloud.disks = []
     cloud.site["host1"].answer("rbd import", lambda command: cloud.disks.append(command.argv[8]))
-    for name in ("host1", "control1"):
+    for name in cloud.site.nr.inventory.hosts:
         cloud.site[name].answer(READ_HOST, partial(host_state, cloud, name))
     return cloud
 
