@@ -14,7 +14,13 @@ from nornir_stack.tasks.ceph.health.problems import (
 )
 from nornir_stack.tasks.ceph.health.state import cluster_state
 from nornir_stack.tasks.ceph.osds.create import host_storage, osds
-from nornir_stack.tasks.ceph.osds.plan import HostStorage, check_storage, list_disks_to_wipe, undeclared_osd_warnings
+from nornir_stack.tasks.ceph.osds.plan import (
+    HostStorage,
+    check_storage,
+    list_disks_to_wipe,
+    single_copy_blockers,
+    undeclared_osd_warnings,
+)
 from nornir_stack.tasks.ceph.pools import raise_copies
 from nornir_stack.tasks.ceph.settings import CEPH, COPY_SECONDS, ceph_hosts, count_copies
 from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid
@@ -26,6 +32,7 @@ def deploy(run: Run, *, confirm: str = "") -> None:
     """Create the Ceph cluster, or complete it. The chain also starts stopped daemons, and adds declared disks and hosts.
 
     Each host gets a monitor, a manager, and an OSD on each of its disks or in a file. Data have one copy on each host, up to three.
+    So the chain refuses a second OSD on a single host: any lost disk would lose all data.
     A file grows to its declared size, and its OSD stops for some seconds meanwhile. The chain removes no OSD. The hosts need Debian 13.
 
     Args:
@@ -89,4 +96,5 @@ def check_hosts(run: Run) -> Survey[HostStorage]:
     storage = run.read(host_storage, CEPH, name="disks").require_all()
     for host in storage.values():
         check_storage(host, derive_uuid(run.inventory, "fsid"))
+    run.refuse(single_copy_blockers(storage))
     return storage

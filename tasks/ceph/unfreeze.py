@@ -53,7 +53,8 @@ def next_limit(state: CephState) -> float:
     used = math.ceil(max(state.fullest, state.full_ratio) * 100 - 1e-6)
     if used >= _HIGHEST_PERCENT:
         raise RefusedError(
-            f"Ceph is {used} % full, so its reserve is used up. Add a disk to 'ceph: disks', or raise 'ceph: file_size'.",
+            f"Ceph is {used} % full, so its reserve is used up. Raise 'ceph: file_size', or add a disk to 'ceph: disks'."
+            " On a single host, declare a larger disk in place of the old one, and run ceph.replace_disk.",
             run="ceph.deploy",
         )
     return min(used + _STEP_PERCENT, _HIGHEST_PERCENT) / 100

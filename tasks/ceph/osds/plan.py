@@ -95,6 +95,21 @@ def check_storage(host: HostStorage, fsid: str) -> None:
         _check_file(host)
 
 
+def single_copy_blockers(hosts: Mapping[str, HostStorage]) -> list[str]:
+    """Refuse a further OSD on the only host. Each disk of a user would have parts on all OSDs, and no second copy."""
+    if len(hosts) != 1:
+        return []
+    (host,) = hosts.values()
+    places = len(host.disks) + bool(host.file_size)
+    if places <= max(len(host.osds), 1):
+        return []
+    problem = f"{host.name} would get {places} OSDs. One host keeps one copy, so the loss of any of them would lose all data."
+    remedy = (
+        "Join the disks in a RAID with redundancy, and declare only that device. ceph.replace_disk moves existing data there."
+    )
+    return [f"{problem} {remedy} Or add two hosts."]
+
+
 def _check_file(host: HostStorage) -> None:
     if host.file_size < host.allocated and host.file:
         raise RefusedError(

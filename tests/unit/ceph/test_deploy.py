@@ -82,7 +82,7 @@ def test_a_disk_in_use_is_never_taken(scripted: Script, reason: str) -> None:
 
 @pytest.mark.parametrize("content", WITH_DATA)
 def test_only_the_confirmed_disk_is_wiped(scripted: Script, content: str) -> None:
-    model = CephModel(scripted, c1={"disks": ["/dev/vdb", "/dev/vdc"]})
+    model = CephModel(scripted, c1={"disks": ["/dev/vdb", "/dev/vdc"]}, c2=FILE, c3=FILE)
     model.site["c1"].answer("read the state of /dev/vdb", large_disk(WITH_DATA[content]))
     refusal = model.site.refusal(ceph.deploy())
     assert content in refusal
@@ -169,11 +169,26 @@ def test_no_osd_stops_while_ceph_lacks_copies(scripted: Script) -> None:
 
 
 def test_an_osd_that_is_no_longer_declared_stays(scripted: Script) -> None:
-    model = deployed(scripted, c1={**FILE, **DISK})
+    model = deployed(scripted, c1={**FILE, **DISK}, c2=FILE, c3=FILE)
     del model.site.nr.inventory.hosts["c1"].data["ceph"]["disks"]
     report = model.site.run(ceph.deploy())
     assert (report.exit_code, report.changed) == (3, ())
-    assert "does not declare osd.0" in report.to_json()
+    assert "c1: the inventory does not declare osd." in report.to_json()
+
+
+@pytest.mark.parametrize("places", [{"disks": ["/dev/vdb", "/dev/vdc"]}, {**FILE, **DISK}])
+def test_a_single_host_gets_no_second_osd(scripted: Script, places: dict[str, Any]) -> None:
+    assert "One host keeps one copy" in CephModel(scripted, c1=places).site.refusal(ceph.deploy())
+
+
+def test_a_single_host_keeps_the_osds_that_it_has(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Release 0.1.0 created them."""
+    with monkeypatch.context() as old:
+        old.setattr(import_module(ceph.deploy.__module__), "single_copy_blockers", lambda _: [])
+        model = deployed(scripted, c1={**FILE, **DISK})
+    assert model.site.run(ceph.deploy()).exit_code == 0
+    model.site.nr.inventory.hosts["c1"].data["ceph"]["disks"] = ["/dev/vdb", "/dev/vdc"]
+    assert "would get 3 OSDs" in model.site.refusal(ceph.deploy())
 
 
 def test_stopped_daemons_start(scripted: Script) -> None:
