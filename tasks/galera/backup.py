@@ -33,6 +33,7 @@ from nornir_stack.tasks.galera.backups.plan import (
     previous_label,
     rolling_targets,
 )
+from nornir_stack.tasks.galera.backups.second_copy import SecondCopy, plan_second_copy, second_copy_chain
 from nornir_stack.tasks.galera.backups.take_backup import install_tools, receive_backup, take_backup
 from nornir_stack.tasks.galera.backups.verify import delete_backups, remove_failed, remove_unfinished, verify_backup
 from nornir_stack.tasks.galera.check_schema import incomplete_backup_warnings, list_local_tables
@@ -46,6 +47,7 @@ from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 from nornir_stack.tasks.storage.door import new_tls_identity
 
+_NO_SECOND_COPY = "no other member is Synced and has room for a copy. Change that, or set storage_host=."
 _WITHOUT_BACKUP = "To continue without a backup, use backup_first=no. Then you cannot undo a failure."
 
 
@@ -60,6 +62,7 @@ class Aftercare:
         stream: None if the binary logs cannot leave the member.
         previous_copy: The label of the newest copy in the bucket so far, or ''.
         lacks_password: The inventory declares a bucket, but nothing may be copied to it.
+        second_copy: For another member, if neither a storage host nor a bucket gets the backup.
     """
 
     expired: Mapping[str, tuple[str, ...]]
@@ -68,6 +71,7 @@ class Aftercare:
     stream: BinlogStream | None
     previous_copy: str = ""
     lacks_password: bool = False
+    second_copy: SecondCopy | None = None
 
 
 @parses_arguments
@@ -86,7 +90,7 @@ def backup(
     Args:
         incremental: Back up only changes since the last backup. If that is not possible, the backup is full.
         folder: Folder of the backup. The default is `schedule.backup_folder`, or else /var/backups/galera. The cluster has a subfolder.
-        storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else the member that it is from.
+        storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else its member and a second one.
         keep_full: Number of full backups to keep with their increments. Older ones are deleted at the end. 0 keeps all.
         keep_days: Keep backups that are younger than this many days. 0 disables the rule.
     """
@@ -118,7 +122,7 @@ def back_up_to(
     keep_days: int = 0,
     is_last_step: bool = False,
 ) -> None:
-    """Run the steps of `galera.backup` for exactly this place. Without `storage_host`, the backup stays on its member.
+    """Run the steps of `galera.backup` for exactly this place. Without `storage_host`, the members store the backup.
 
     Args:
         is_last_step: Of another command, whose work is done. A bucket without a password is then only a warning.
@@ -138,8 +142,7 @@ def back_up_to(
     if after.stream and not can_stream(run, after.stream):
         after = replace(after, stream=None)
     plan = replace(plan, is_streamed=after.stream is not None)
-    if len(DB.resolve(run.inventory)) > 1:
-        run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(plan.member), name="tables", allow_missing=True)))
+    _warn_of_local_tables(run, plan.member)
     run.include(backup_chain(survey, plan, folder=folder))
 
     # A failed upload must not fill the disks, so the hosts delete first.
@@ -147,6 +150,8 @@ def back_up_to(
         delete = bind(delete_backups, folder=folder, labels=labels)
         run.stage(f"delete on {host}", [bind(stop_receiver, folder=folder), delete], hosts(host))
     storage = hosts(plan.storage_host)
+    if not storage_host and not after.uploads:
+        _copy_to_second_member(run, plan, after.second_copy, folder=folder)
     if after.uploads:
         upload = bind(upload_backups, folder=folder, labels=after.uploads, previous=after.previous_copy)
         run.stage("copy to the bucket", [install_rclone, upload], storage)
@@ -162,6 +167,18 @@ def back_up_to(
         run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
     run.refuse(doubts)
     run.conclude(describe_backup(plan, after))
+
+
+def _warn_of_local_tables(run: Run, member: str) -> None:
+    if len(DB.resolve(run.inventory)) > 1:
+        run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(member), name="tables", allow_missing=True)))
+
+
+def _copy_to_second_member(run: Run, plan: BackupPlan, copy: SecondCopy | None, *, folder: str) -> None:
+    if copy:
+        run.include(second_copy_chain(copy, plan, folder=folder))
+    elif len(DB.resolve(run.inventory)) > 1:
+        run.warn([f"Only {plan.member} has the backup: {_NO_SECOND_COPY}"])
 
 
 def _refuse_doubtful_new_password(run: Run, survey: Survey[BackupInputs], password_id: str) -> None:
@@ -194,7 +211,14 @@ def plan_aftercare(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: st
     bucket = bucket_after(store, needed) if plan.password_id else None
     stream = _choose_stream(survey, plan, folder=folder, to_bucket=bucket is not None)
     if store.bucket is None or bucket is None:
-        return Aftercare(expired, uploads=(), expired_copies=(), stream=stream, lacks_password=store.bucket is not None)
+        return Aftercare(
+            expired,
+            uploads=(),
+            expired_copies=(),
+            stream=stream,
+            lacks_password=store.bucket is not None,
+            second_copy=plan_second_copy(survey, plan, needed[:-1]),
+        )
     copies = expired_backups(Survey({BUCKET: bucket}), keep_full=keep_full, keep_days=keep_days, origin=plan.origin)
     return Aftercare(
         expired,
@@ -215,6 +239,10 @@ def describe_aftercare(plan: BackupPlan, after: Aftercare, *, is_cloud: bool = F
     if after.stream:
         place = "the bucket" if after.stream.to_bucket else plan.storage_host
         reasons.append(f"From then on, the members copy their binary logs to {place} every ten seconds.")
+    elif after.second_copy:
+        reasons.append(
+            f"The backup is also copied to {after.second_copy.member}. The binary logs after it stay on the members."
+        )
     elif plan.member == plan.storage_host and not is_cloud:
         reasons.append(
             f"The backup stays on {plan.member}, the member that it protects. Set storage_host=, or galera.backup_bucket in the"
@@ -227,7 +255,11 @@ def describe_aftercare(plan: BackupPlan, after: Aftercare, *, is_cloud: bool = F
 
 def describe_backup(plan: BackupPlan, after: Aftercare) -> str:
     """Say which backup exists now, and where."""
-    places = f"on {plan.storage_host} and in the bucket" if after.uploads else f"on {plan.storage_host}"
+    places = f"on {plan.storage_host}"
+    if after.uploads:
+        places += " and in the bucket"
+    if after.second_copy:
+        places += f" and {after.second_copy.member}"
     return f"The backup {plan.label} of {plan.member} is verified, and stored {places}."
 
 

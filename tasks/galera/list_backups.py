@@ -138,9 +138,9 @@ def local_backups(task: Task) -> Result[BackupStore]:
 
 
 def place_problems(survey: Survey[BackupStore]) -> list[str]:
-    """Warn if the newest backup is on the member that it protects, or if the binary logs after it are no longer copied.
+    """Warn if the newest backup is only on the member that it protects, or if the binary logs after it are no longer copied.
 
-    Binary logs follow only a backup that has left its member.
+    Binary logs follow only a backup on a storage host or in a bucket.
     """
     found = newest_backup(survey)
     if found is None or any(stream.label >= found[1].label for store in survey.values() for stream in store.streams):
@@ -149,7 +149,8 @@ def place_problems(survey: Survey[BackupStore]) -> list[str]:
     text = (
         f"The newest backup is only on {host}, the member that it protects. Set schedule.backup_host or galera.backup_bucket."
     )
-    return [text] if host == backup.member else []
+    places = [place for place, store in survey.items() if backup in store.backups]
+    return [text] if places == [backup.member] else []
 
 
 def describe_backups(survey: Survey[BackupStore], password: str = "", members: Collection[Member] = ()) -> list[str]:

@@ -173,8 +173,9 @@ def test_killed_in_the_middle(cluster: Kept) -> None:
     (label,) = cluster.everything()
     cluster.uuid()
 
-    well(cluster.run(backup(folder="/srv/kept")))  # in another folder of the member itself
-    assert len(inside(cluster.lab, "db3", "ls -A /srv/kept/t").split()) == 1
+    well(cluster.run(backup(folder="/srv/kept")))  # in another folder of the members
+    for name in ("db2", "db3"):
+        assert len(inside(cluster.lab, name, "ls -A /srv/kept/t").split()) == 1
     assert cluster.labels() == [label]
 
 
@@ -214,7 +215,7 @@ def test_no_room(cluster: Kept) -> None:
 
 
 def test_restore_to_emptied_members(cluster: Kept) -> None:
-    """All members lost their data. A full backup and its increment on one of them restore every row on all members.
+    """All members lost their data, and db3 its backups. The copies of a backup and its increment restore every row on all members.
 
     The cluster gets a new UUID. A second run changes nothing.
     """
@@ -227,6 +228,7 @@ def test_restore_to_emptied_members(cluster: Kept) -> None:
     label = cluster.labels("db3")[-1]
     old = cluster.uuid()
     cluster.everywhere(WIPE)
+    inside(cluster.lab, "db3", f"rm -r {BACKUP_FOLDER}")
     report = well(cluster.run(restore(backup=label)))
     measured(f"restored to three empty members: {report.duration:.1f} s")
     assert set(cluster.rows(ROWS).values()) == {"one\ntwo\n"}
@@ -365,7 +367,7 @@ def test_copies_in_a_bucket(cluster: Kept) -> None:
     """All members are lost with their backups. The copies in S3-compatible storage restore every row, also one after the backup.
 
     Retention also applies to the copies. No process list, log or report has the key of the bucket. Without a password, the backup
-    stays on its host.
+    stays on the members.
     """
     cluster.insert("old")
     groups = cluster.folder / "groups.yaml"

@@ -116,12 +116,16 @@ def test_all_members_crash(cluster: Site) -> None:
         recovered(cluster)
 
 
-def test_a_backup_on_its_member(cluster: Site) -> None:
-    """The dry run and galera.status warn about a backup that stays on its member. The status also has the time for an IST."""
+def test_a_backup_on_two_members(cluster: Site) -> None:
+    """A second member gets a backup and its increment. galera.status warns without that copy, and has the time for an IST."""
     with cluster.under_load("backup to a folder"):
-        assert "The backup stays on db3" in cluster.cli("run", "galera.backup", "--dry-run").said
+        assert "The backup is also copied to db2" in cluster.cli("run", "galera.backup", "--dry-run").said
         well(cluster.run(backup()))
         well(cluster.run(backup(incremental=True)))
+    assert cluster.labels("db2") == cluster.labels("db3")[-2:]
+    well(cluster.run(list_backups(max_age="1h")))
+    assert "is only on" not in cluster.cli("run", "galera.status", "flow_control=1", "disk_free=0").said
+    inside(cluster.lab, "db2", f"rm -r {BACKUP_FOLDER}")
     status = cluster.cli("run", "galera.status", "flow_control=1", "disk_free=0")
     shown = status.said
     assert status.code == 3, shown

@@ -18,6 +18,9 @@ dangerous:
   tasks/galera/backups/verify.py:
     danger: Deletes expired, failed and unfinished backups, and marks a backup as complete.
     tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
+  tasks/galera/backups/second_copy.py:
+    danger: Fills the disk of a second member, and marks a copy as complete.
+    tests: [tests/unit/galera/test_second_copy.py]
   tasks/galera/backups/bucket.py:
     danger: Deletes and overwrites copies in the bucket.
     tests:

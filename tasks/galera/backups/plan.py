@@ -248,23 +248,25 @@ def expired_backups(
     A full backup and its increments stay while it is one of the newest `keep_full`, or while one of them is younger than
     `keep_days`. A rule of 0 is off. Without rules nothing expires. The newest restorable backup always stays with its base.
     So do the backups with another `origin`: after a loss, the backups of a new and empty cluster must not push them out.
+    Copies of a backup on several members count once, and expire together.
     """
     if not keep_full and not keep_days:
         return []
     rows = [(host, one) for host, store in survey.items() for one in store.backups if one.origin in {"", origin}]
-    groups: list[tuple[str, list[Backup]]] = []
-    for host, one in rows:
-        if one.kind == FULL:
-            backups = survey[host].backups
-            groups.append((host, [other for other in backups if (chain := restore_chain(other, backups)) and chain[0] == one]))
-    groups.sort(key=lambda item: item[1][0].label, reverse=True)
-    newest = max((one.label for _, group in groups for one in group), default="")
-    complete = []
-    for position, (host, group) in enumerate(groups):
-        age = survey[host].now - max(backup.finished for backup in group)
-        has_newest = any(backup.label == newest for backup in group)
+    groups: dict[str, list[tuple[str, Backup]]] = {}  # by the label of the full backup
+    for host, store in survey.items():
+        for one in store.backups:
+            chain = restore_chain(one, store.backups)
+            if chain and (host, chain[0]) in rows:
+                groups.setdefault(chain[0].label, []).append((host, one))
+    newest = max((one.label for group in groups.values() for _, one in group), default="")
+    complete: list[tuple[str, Backup]] = []
+    for position, label in enumerate(sorted(groups, reverse=True)):
+        group = groups[label]
+        age = min(survey[host].now - backup.finished for host, backup in group)
+        has_newest = any(backup.label == newest for _, backup in group)
         if not has_newest and not Retention(keep_full, keep_days).keeps(newer=position, age=age):
-            complete += [(host, backup) for backup in reversed(group)]
+            complete += reversed(group)
     orphans = []
     for host, one in rows:
         # The base may be there, with a manifest that this release cannot read.

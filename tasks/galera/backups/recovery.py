@@ -58,10 +58,10 @@ def choose_backup(stores: Survey[BackupStore], live: LogsByCluster, label: str, 
     if not rows:
         raise RefusedError(_describe_absence(stores, label, target, [backup.label for _, backup in all_rows]))
 
-    def rank(row: tuple[str, Backup]) -> tuple[int, str, bool]:
+    def rank(row: tuple[str, Backup]) -> tuple[int, str, bool, bool]:
         place, backup = row
         end = min(_reach(backup, stores[place], live), target.time or NO_END) if target else 0
-        return end, backup.label, restore_chain(backup, stores[place].backups) is not None
+        return end, backup.label, restore_chain(backup, stores[place].backups) is not None, place == backup.member
 
     place, backup = max(rows, key=rank)
     problems = _hidden_history_problems(stores, live, backup, label, target)

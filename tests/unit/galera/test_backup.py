@@ -321,10 +321,10 @@ def test_the_plan_names_expired_backups() -> None:
 
 
 def test_a_backup_on_its_member_needs_no_receiver() -> None:
-    """The plan says that it does not leave the member."""
+    """If there is no other member, the plan says that the backup does not leave this one."""
     local = backup_chain(seen(), choose_source(seen()), folder="/b")
     assert "receive" not in [part.name for part in local.parts]
-    assert "The backup stays on db3, the member that it protects" in " ".join(aftercare_of(seen(), storage_host=""))
+    assert "The backup stays on db1, the member" in " ".join(aftercare_of(seen({"db1": "synced A 9"}), storage_host=""))
 
 
 def test_manifest_round_trip() -> None:
