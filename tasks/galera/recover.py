@@ -41,7 +41,7 @@ def recover(
             cluster restarts without them, they stay out until a later run gives them a full copy.
         keep_data_of: If members have different cluster UUIDs, keep the data of this member. The others take an SST.
         backup_first: False lets the SST overwrite the old data. By default the data is archived on its host, which needs disk space.
-        confirm: The token that the refusal shows. Necessary if a lost member ran longer than all others.
+        confirm: The token that the refusal shows. Necessary if a lost member may have run longer than all others.
     """
     lost = tuple(lost)
     tls_preflight(run, lost)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from nornir_stack.lab import Lab
 
 
-# After DDL or a new view, a member's position is in InnoDB's log. The log is written to disk up to a second later.
+# So that each member recovers the position that it has now.
 ON_DISK = "mariadb -e 'FLUSH LOCAL ENGINE LOGS'"
 
 

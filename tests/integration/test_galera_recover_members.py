@@ -115,6 +115,20 @@ def test_one_of_them_beside_a_cluster_that_serves(cluster: Life) -> None:
     free_of_xa(cluster)
 
 
+def test_a_crash_right_after_ddl(cluster: Life) -> None:
+    """The member does not swap two tables a second time when it joins, because the position is synced with the statement.
+
+    Source: innobase_wsrep_set_checkpoint in MariaDB's storage/innobase/handler/ha_innodb.cc.
+    """
+    tables = (
+        "CREATE DATABASE swap; USE swap; CREATE TABLE a (v INT PRIMARY KEY); CREATE TABLE b LIKE a; INSERT INTO a VALUES (1)"
+    )
+    inside(cluster.lab, "db3", f'mariadb -e "{tables}; RENAME TABLE a TO c, b TO a, c TO b" || exit\n{KILL}')
+    recovered(cluster)
+    assert set(cluster.rows("SELECT v FROM swap.b").values()) == {"1\n"}
+    inside(cluster.lab, "db1", "mariadb -e 'DROP DATABASE swap'")
+
+
 def test_one_crashes_while_it_is_written_to(cluster: Life) -> None:
     """The member that all clients use is killed. Clients continue on the next member, and no acknowledged transfer is lost."""
     with cluster.bank() as bank:

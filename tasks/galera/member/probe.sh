@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154  # find_server_files sets $tablespace and $state_folder
+# shellcheck shell=sh disable=SC2154  # find_server_files sets $tablespace, $state_folder and $binlog_index
 # Print all that a member's host shows without SQL. This changes nothing. It needs coreutils, util-linux, systemctl and ss.
 # Arguments: DATADIR UNIT BOOTSTRAP_UNIT MOUNT_POINT PEERS GROUPS (BOOTSTRAP_UNIT, MOUNT_POINT and PEERS can be empty)
 # PEERS: other servers to connect to, such as "10.0.0.2/4567 10.0.0.2/3306". This needs bash.
@@ -91,7 +91,7 @@ if [ -e "$tablespace" ] && { [ "${tablespace%/*}" = "$datadir" ] || [ -d "$datad
 fi
 [ ! -e "$datadir/sst_in_progress" ] || echo "marker sst_in_progress"
 # Each start writes the index of the binary logs. Only a server with Galera writes the state file afterwards.
-for file in "$datadir"/*.index; do
+for file in "$datadir"/*.index "$binlog_index"; do
     # shellcheck disable=SC3013  # dash, bash and POSIX.1-2024 have -nt
     if [ -f "$state_folder/grastate.dat" ] && [ "$file" -nt "$state_folder/grastate.dat" ]; then echo "ran_without_galera yes"; fi
 done

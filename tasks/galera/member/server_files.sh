@@ -1,8 +1,8 @@
 # shellcheck shell=sh
 # Find a server's files. Arguments: DATADIR without links, and the output of server_options.
-# Set $tablespace and $state_folder. Print the paths that are not the default ones, and the options that name another folder.
+# Set $tablespace, $state_folder and $binlog_index. Print the paths that are not the default ones, and the options that name another folder.
 find_server_files() {
-    innodb_home='' innodb_file='' innodb_log='' innodb_undo='' aria_log='' wsrep_home='' log_bin='' log_index=''
+    innodb_home='' innodb_file='' innodb_log='' innodb_undo='' aria_log='' wsrep_home='' log_bin='' log_index='' binlog_index=''
     while IFS= read -r option; do
         value=${option#*=}
         case $option in
@@ -37,7 +37,8 @@ END
     case ${log_bin##*/} in *.*) log_bin=${log_bin%.*} ;; esac # the server drops a suffix
     case ${log_index##*/} in ''|*.*) ;; *) log_index=$log_index.index ;; esac
     place_file "$1" "${log_index:-$log_bin.index}"
-    echo "file binlog_index $path"
+    binlog_index=$path
+    echo "file binlog_index $binlog_index"
     place_file "$1" "$log_bin"
     echo "file binlog_prefix $path"
     [ "${path%/*}" = "$1" ] || print_free "${path%/*}"

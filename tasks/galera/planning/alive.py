@@ -66,8 +66,9 @@ def served_problems(seen: Survey[Sequence[str]], *, lost: Sequence[str]) -> list
 def later_writes_problems(seen: Survey[Member], *, lost: Sequence[str], confirm: str) -> list[str]:
     """Say that lost members have later writes than all members that answered, unless `confirm` is the token of that sentence.
 
-    The last member of a cluster saves `safe_to_bootstrap: 1` when it stops. If all others stopped cleanly with 0, a lost member ran
-    longer. After a crash (seqno -1) the flag proves nothing.
+    The last member of a cluster saves `safe_to_bootstrap: 1` when it stops. If all others stopped cleanly with 0, a lost member may
+    have run longer. Galera counts an arbitrator as a member, so the last server has 0 while one runs (galera/src/replicator_smm.cpp).
+    After a crash (seqno -1) the flag proves nothing.
     """
     hidden = join_words([host for host in lost if host not in seen])
     stopped_earlier = all(
@@ -77,8 +78,8 @@ def later_writes_problems(seen: Survey[Member], *, lost: Sequence[str], confirm:
     if not hidden or not seen or not stopped_earlier:
         return []
     problem = (
-        f"{join_words(seen)} stopped cleanly, but none of them was the last member (safe_to_bootstrap: 0), so {hidden} ran longer."
-        f" Without {hidden}, the latest writes are lost."
+        f"{join_words(seen)} stopped cleanly, but none of them was the last member (safe_to_bootstrap: 0), so {hidden} may have run"
+        f" longer. Without {hidden}, the latest writes may be lost."
     )
     token = confirmation_token([problem])
     return [] if confirm == token else [f"{problem} To accept this, run galera.recover lost={','.join(lost)} confirm={token}."]

@@ -142,7 +142,7 @@ def plan_bootstrap(seen: Survey[Member], hosts: Sequence[str], keep: str | None 
     """Choose the bootstrap member among `hosts`, none of which is Primary.
 
     All must have one cluster UUID. The highest seqno wins. In a tie the choice goes to a member without prepared XA transactions,
-    then to the older release, to `safe_to_bootstrap: 1`, and to the declared order.
+    then to the older release, to a member with a state file, to `safe_to_bootstrap: 1`, and to the declared order.
 
     Args:
         keep: The member whose cluster UUID the operator chose to keep.
@@ -179,13 +179,13 @@ def _waiting_for_upgrade(seen: Survey[Member], hosts: Sequence[str]) -> list[str
     return [host for host in seen if host not in hosts and () < _release(seen[host]) < newest]
 
 
-def _rank(member: Member) -> tuple[int, bool, tuple[int, ...], bool]:
+def _rank(member: Member) -> tuple[int, bool, tuple[int, ...], bool, bool]:
     """Return the key for max(), which takes the first of equals. Members come in declared order.
 
     The older release comes before the newer: it cannot take an SST from a newer one, and may need one.
     """
     older = tuple(-number for number in _release(member))
-    return member.position.seqno, not member.prepared_xa, older, member.safe_to_bootstrap
+    return member.position.seqno, not member.prepared_xa, older, not member.lacks_state_file, member.safe_to_bootstrap
 
 
 def members_to_recover(seen: Survey[Member], hosts: Sequence[str]) -> tuple[str, ...]:
@@ -285,7 +285,7 @@ def _bootstrap_losses(seen: Survey[Member], hosts: Sequence[str], first: str) ->
     losses += [
         f"Galera marked the data of {host} as unsafe, and their position cannot be read. Writes that exist only there are lost."
         for host in hosts
-        if host != first and (one := seen[host]).state_unsafe and one.recovered_position and not one.recovered_position.is_known
+        if host != first and seen[host].is_unreadable
     ]
     member = seen[first]
     if member.recovered_position and member.flush_log_at_commit not in {None, 1}:

@@ -417,7 +417,23 @@ class Member:
         """
         if not self.databases or self.sst_marker or not self.position.is_undefined:
             return False
-        return not self.state_unsafe or (self.recovered_position is not None and not self.recovered_position.is_known)
+        return not self.state_unsafe or self.is_unreadable
+
+    @property
+    def is_unreadable(self) -> bool:
+        """Whether Galera marked the data as unsafe, and `--wsrep-recover` found no position in them.
+
+        A failed SST can leave such data without a marker, because its script removes `sst_in_progress` on any exit.
+        """
+        return self.state_unsafe and self.recovered_position is not None and not self.recovered_position.is_known
+
+    @property
+    def lacks_state_file(self) -> bool:
+        """Whether only the data have a position. Galera accepts it only if grastate.dat has its UUID (replicator_smm.cpp).
+
+        So the member joins by SST. Its bootstrap gives the cluster a new UUID, and all others need an SST.
+        """
+        return not self.running and self.position.is_known and (self.grastate is None or self.grastate.empty)
 
     @property
     def is_partial_sst(self) -> bool:

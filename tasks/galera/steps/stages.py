@@ -272,13 +272,20 @@ def _sst_blockers(plan: StartPlan, survey: Survey[Member], lost: Sequence[str]) 
     return problems
 
 
+def _cannot_resume(plan: StartPlan, host: str, survey: Survey[Member]) -> bool:
+    """Return whether a joiner takes an SST, whatever its position is."""
+    member = survey[host]
+    gets_new_uuid = plan.target is not None and survey[plan.target.host].lacks_state_file
+    return host in plan.discard or bool(member.prepared_xa) or member.lacks_state_file or gets_new_uuid
+
+
 def _may_need_sst(plan: StartPlan, host: str, survey: Survey[Member]) -> bool:
     """Return whether a joiner may need an SST.
 
     Running members tell how many old write sets they can send. A bootstrapped member knows this (gcache.recover) only when it runs.
     """
     member = survey[host]
-    if host in plan.discard or member.prepared_xa or not member.position.is_known:
+    if _cannot_resume(plan, host, survey) or not member.position.is_known:
         return True
     if plan.target:
         return member.position != plan.target.position
@@ -289,7 +296,7 @@ def _may_need_sst(plan: StartPlan, host: str, survey: Survey[Member]) -> bool:
 def _needs_sst(plan: StartPlan, host: str, survey: Survey[Member]) -> bool:
     """Return whether a joiner certainly needs an SST. A crashed member or a bootstrapped donor may still allow an IST."""
     member = survey[host]
-    no_position = host in plan.discard or bool(member.prepared_xa) or member.position.is_undefined
+    no_position = _cannot_resume(plan, host, survey) or member.position.is_undefined
     if plan.target:
         return no_position and not plan.target.new_cluster  # a new cluster has no data to send
     if no_position:
@@ -405,6 +412,9 @@ def build_stages(
                 after=is_ready(host, timeout=AGREE_SECONDS),
             )
         )
+    for name in plan.joiners:
+        if survey[name].is_unreadable and not keeps_data:  # the unit would not start with data that InnoDB cannot open
+            found.append(Stage(f"empty {name}", [bind(actions.discard_data, keep=False)], hosts(name)))
     for names in join_groups(plan, survey):
         found += _join_stages(names, plan, survey)
     for name in plan.restart_without_bootstrap:

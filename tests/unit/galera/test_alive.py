@@ -146,7 +146,7 @@ def test_a_lost_member_ran_longer(rows: dict[str, str], later: bool) -> None:
     problems = later_writes_problems(cluster(rows), lost=["db2"], confirm="")
     assert len(problems) == later
     if later:
-        assert "so db2 ran longer" in problems[0]
+        assert "so db2 may have run longer" in problems[0]
         token = problems[0].rpartition("confirm=")[2].rstrip(".")
         assert later_writes_problems(cluster(rows), lost=["db2"], confirm=token) == []
         assert later_writes_problems(cluster({**rows, "db4": "gone"}), lost=["db2", "db4"], confirm=token)

@@ -227,6 +227,16 @@ def test_a_start_after_galera_saved_its_state(tmp_path, started, ran_without_gal
     assert build_member(look(tmp_path), None, unit="mariadb").ran_without_galera is ran_without_galera
 
 
+def test_a_start_without_galera_with_binary_logs_on_another_disk(tmp_path):
+    """The server has its index next to the logs. Without this sign, a member would join with its prepared XA transactions."""
+    for name, time in (("logs/bin.index", 3000), ("data/grastate.dat", 2000)):
+        (tmp_path / name).parent.mkdir()
+        (tmp_path / name).write_text(SAVED)
+        os.utime(tmp_path / name, (time, time))
+    (tmp_path / "my.cnf").write_text(f"[mysqld]\nlog_bin={tmp_path}/logs/bin\n")
+    assert look(tmp_path / "data", unit=reads(tmp_path / "my.cnf")).ran_without_galera
+
+
 def test_leftovers_in_the_data_directory(tmp_path: Path) -> None:
     """The database test counts if it has tables. The marker of an SST and the file wsrep-new-cluster are found."""
     (tmp_path / "test").mkdir()

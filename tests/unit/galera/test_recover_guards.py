@@ -78,7 +78,7 @@ def test_the_steps_of_a_recovery(
     ("lines", "options", "reason"),
     [
         (("down A 7", "down A 9", "gone"), {}, "No answer from db3"),
-        (("down A 7", "down A 9", "gone"), {"lost": ["db3"]}, "db3 ran longer"),
+        (("down A 7", "down A 9", "gone"), {"lost": ["db3"]}, "db3 may have run longer"),
         (("down A 7", "down B 9", "down A 8"), {}, "different cluster UUIDs"),
         (("synced A 9", "synced A 9", "down A 12"), {}, "Joining would erase its latest transactions"),
         (("synced A 9", "synced A 9", "split A 12"), {}, "Split brain"),
@@ -264,6 +264,18 @@ def test_the_rest_of_an_interrupted_sst(galera: NewCluster) -> None:
     cluster["db3"].printed += ["marker sst_in_progress", 'holder users:(("socat",pid=41,fd=3))']
     cluster.succeed(recover())
     assert cluster.actions == ["db3: kill 41", f"db3: empty {DATADIR}", "db3: start by SST"]
+
+
+@pytest.mark.parametrize(("backup_first", "action"), [(True, "db3: archive"), (False, f"db3: empty {DATADIR}")])
+def test_a_failed_sst_leaves_no_marker(galera, backup_first, action):
+    """The torn data must go, or the unit does not start.
+
+    Source: MariaDB's scripts/wsrep_sst_mariabackup.sh removes the marker on any exit, and galera_recovery.sh fails with the server.
+    """
+    cluster = galera("synced A 9", "synced A 9", "unsafe A 7")
+    cluster["db3"].recovery = Reply("InnoDB: corrupt page", 1)
+    cluster.succeed(recover(backup_first=backup_first))
+    assert cluster.actions == ["db3: wsrep-recover", action, "db3: start by SST"]
 
 
 def test_prepared_xa_transactions(galera: NewCluster) -> None:
