@@ -5,11 +5,12 @@ from dataclasses import replace
 
 from nornir_stack import Chain, Cluster, OpenStackClient, Result, Run, Stage, Survey, chain, hosts, role, shell_hosts
 from nornir_stack.tasks.maintenance.outage.note import Outage, read_note
-from nornir_stack.tasks.maintenance.patching.leftovers import describe_leftovers, read_leftovers
+from nornir_stack.tasks.maintenance.patching.leftovers import leftover_warnings, read_leftovers
 from nornir_stack.tasks.maintenance.patching.plan import (
     has_work,
     left_out_warnings,
     manual_work_warnings,
+    old_code_warnings,
     order_blockers,
     patch_blockers,
     patch_order,
@@ -48,17 +49,18 @@ def patch(
     - A load balancer first gives its virtual IP to another one. The load balancer that has the virtual IP is the last.
     - Compute nodes stay in service for the upgrade. At the end those without instances reboot (nova.drain_node).
     - Debian's packages restart their services. An update that would interrupt instances, or the only APIs, waits for the host's reboot.
+    - A service that is left with old code requires a reboot. That stays pending if it would end sessions or VMs without a question.
     - Hypervisors come last, and their VMs keep running during the upgrade.
     - The machines of a redundant cloud reboot in turn. Their instances migrate first, and the next one waits for full redundancy.
     - Before a hypervisor or another host without a substitute reboots, the chain says what that interrupts, and asks. It then
       stops instances, services and VMs in order, and starts them after the reboot, even if it runs on that machine itself.
 
     The chain stops at the first problem: a failed unit, a member that is not Synced, or a host that does not come back. Run it
-    again to continue. At the end it names the services that still run old code, and new configuration files that were not installed.
+    again to continue. At the end it names new configuration files that were not installed.
 
     Args:
         nodes: Patch only these hosts.
-        reboot: By default, hosts reboot where a newer kernel or a package requires it, and the chain asks before an outage.
+        reboot: By default, hosts reboot where a newer kernel, a package or old code requires it, and the chain asks before an outage.
             Without a terminal, such a reboot stays pending. Yes agrees to the outage, and no forbids all reboots.
         accept: Causes of refusals that only protect availability, for this run: `HOST` that does not answer, `HOST:UNIT` that has
             failed, `HOST:virtual-ip` that no other load balancer would take, and `HOST:instances` that stop for a reboot.
@@ -113,16 +115,16 @@ def _patch_all(
         machines += reboot_compute_nodes(run, compute_nodes, stoppable, clusters)
     if may_reboot and (local := [host for host, state in pending.items() if state.is_this_machine]):
         run.warn(manual_work_warnings(_read_patched(run, patch_state, local, name="this machine")))
+    updated = {**survey, **_read_patched(run, patch_state, order, name="pending reboots")}
+    run.warn(old_code_warnings(updated, nodes))
     if not may_reboot:
-        updated = _read_patched(run, patch_state, order, name="pending reboots")
-        run.warn(pending_reboot_warnings({**survey, **updated}, nodes))
+        run.warn(pending_reboot_warnings(updated, nodes))
     # Read them before an outage, because this machine cannot ask afterwards.
     leftovers = {} if run.dry_run else _read_patched(run, read_leftovers, order, name="what is left")
     booting: set[str] = set()
     if machines:
         booting = reboot_machines(run, machines, survey, agreed=machines if reboot else stoppable, clusters=clusters)
-    for host, left in leftovers.items():
-        run.warn(describe_leftovers(host, replace(left, services=()) if host in booting else left))
+    run.warn(leftover_warnings(leftovers))
     if patched := list(dict.fromkeys([*order, *(host for host in machines if host in booting)])):
         run.conclude(f"Patched {shorten_list(patched)}.")
 

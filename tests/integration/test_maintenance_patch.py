@@ -23,7 +23,9 @@ printf '[Service]\nExecStart=/bin/sleep infinity\n' >/run/systemd/system/dies.se
 systemctl daemon-reload; systemctl start dies
 echo 'DPkg::Post-Invoke {"systemctl kill -s ABRT dies";};' >/etc/apt/apt.conf.d/99break
 """
-MENDED = "systemctl stop dies; rm -f /run/systemd/system/dies.service /etc/apt/apt.conf.d/99break; systemctl reset-failed"
+MENDED = (
+    "systemctl stop dies sample; rm -f /run/systemd/system/dies.service /etc/apt/apt.conf.d/99break; systemctl reset-failed"
+)
 
 
 @pytest.fixture(scope="module")
@@ -101,18 +103,49 @@ def test_failed_service_stops_the_chain(lab: Lab) -> None:
 USES_LIBRARY = """cp -L /lib/*/libz.so.1 /usr/lib/libsample.so
 systemd-run --quiet --unit sample --setenv LD_PRELOAD=/usr/lib/libsample.so sleep 600
 """
+ENABLES_SERVICE = r"""cp --remove-destination -L /lib/*/libz.so.1 /usr/lib/libsample.so
+printf '[Service]\nEnvironment=LD_PRELOAD=/usr/lib/libsample.so\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target\n' \
+    >/etc/systemd/system/lasting.service
+systemctl enable --now lasting
+"""
 REPLACES_LIBRARY = "cp --remove-destination -L /lib/*/libz.so.1 /usr/lib/libsample.so; touch /etc/sample.conf.dpkg-dist"
 
 
 def test_a_hypervisor_is_patched_and_says_what_is_left(lab: Lab) -> None:
-    """It stays up, although its update asks for a reboot."""
+    """It stays up, although its update leaves old code."""
     inside(lab, "look1", USES_LIBRARY)
-    security_updates.make(lab, "look1", f"{REPLACES_LIBRARY}; {security_updates.ASKS_FOR_A_BOOT}")
+    security_updates.make(lab, "look1", REPLACES_LIBRARY)
     before = versions(lab)
     with nornir(lab, {"hypervisor": ["look1"]}) as nr:
         report = patch().run(nr)
     assert versions(lab)[0] == f"{before[0]}.1"
     assert inside(lab, "look1", "systemctl is-active sample") == "active"
     assert report.exit_code == 3
-    for text in ("until they restart: sample.service.", "/etc/sample.conf.dpkg-dist", "reboot look1"):
+    for text in ("old code runs in sample.service", "/etc/sample.conf.dpkg-dist", "reboot look1"):
         assert text in " ".join(warning for stage in report.stages for warning in stage.warnings)
+
+
+def test_old_code_is_pending_until_its_service_stops(lab: Lab) -> None:
+    """Each run names it, also one that installs nothing."""
+    inside(lab, "look1", USES_LIBRARY)
+    security_updates.make(lab, "look1", REPLACES_LIBRARY)
+    for _ in range(2):
+        report = run(lab)
+        assert report.exit_code == 3
+        assert "look1: old code runs in sample.service." in report.to_json()
+    inside(lab, "look1", "systemctl stop sample")
+    assert "old code" not in run(lab).to_json()
+
+
+def test_a_plain_host_reboots_for_old_code(lab: Lab) -> None:
+    """Afterwards its service runs again, with the new library."""
+    inside(lab, "look2", ENABLES_SERVICE)
+    security_updates.make(lab, "look2", "cp --remove-destination -L /lib/*/libz.so.1 /usr/lib/libsample.so")
+    with nornir(lab, {"node": ["look2"]}) as nr:
+        report = patch().run(nr)
+    maps = inside(
+        lab, "look2", "grep libsample /proc/$(systemctl show -P MainPID lasting)/maps; systemctl disable --now lasting"
+    )
+    assert report.exit_code == 0, report
+    assert "libsample" in maps
+    assert "(deleted)" not in maps

@@ -11,6 +11,7 @@ dangerous:
   tasks/maintenance/patching/plan.py:
     danger: Decides which hosts are patched, and in which order.
     tests:
+      - tests/unit/maintenance/test_old_code.py
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_patch.py
       - tests/unit/maintenance/test_outage.py
@@ -100,6 +101,7 @@ dangerous:
   tasks/maintenance/patching/state.py:
     danger: Reads the role and the state that decide how a host is patched.
     tests:
+      - tests/unit/maintenance/test_old_code.py
       - tests/unit/maintenance/test_restarts.py
       - tests/unit/maintenance/test_outage.py
       - tests/unit/maintenance/test_patch_guards.py

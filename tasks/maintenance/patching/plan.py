@@ -27,9 +27,9 @@ def patch_order(pending: Mapping[str, PatchState], *, reboot: bool) -> list[str]
 def manual_work_warnings(pending: Mapping[str, PatchState]) -> list[str]:
     """Name the machine that runs the command if it needs a reboot, and has nothing that must stop and start in order."""
     return [
-        f"{host}: reboot by hand, because this command runs there ({state.updates.reboot_reason})."
+        f"{host}: reboot by hand, because this command runs there ({state.reboot_reason})."
         for host, state in pending.items()
-        if state.updates.reboot_reason and state.is_this_machine and not state.needs_outage
+        if state.reboot_reason and state.is_this_machine and not state.needs_outage
     ]
 
 
@@ -54,12 +54,26 @@ def pending_reboot_warnings(survey: Mapping[str, PatchState], nodes: Sequence[st
     waiting = [host for host, state in survey.items() if state.outage_reason and (not nodes or host in nodes)]
     if not waiting:
         return []
-    return [f"Reboot pending on {join_words(waiting)}. Run maintenance.patch without reboot=no."]
+    reasons = [f"{host}: {survey[host].outage_reason}." for host in waiting]
+    return [f"Reboot pending on {join_words(waiting)}. Run maintenance.patch without reboot=no. {' '.join(reasons)}"]
+
+
+def old_code_warnings(survey: Mapping[str, PatchState], nodes: Sequence[str]) -> list[str]:
+    """Name the hosts that keep old code for the sake of their sessions or VMs. If `nodes` has names, only these hosts count."""
+    warnings = []
+    for host, state in survey.items():
+        services = sorted({*state.updates.old_code, *state.updates.users})
+        if services and state.is_occupied and not state.reboot_reason and (not nodes or host in nodes):
+            warnings.append(
+                f"{host}: old code stays in {shorten_list(services)}, because a reboot would end its {join_words(state.occupants)}."
+                " Restart these services, or run maintenance.patch when the host is free."
+            )
+    return warnings
 
 
 def has_work(pending: PatchState, *, reboot: bool) -> bool:
     """Check for updates, a reboot that is required and allowed, and steps that an interrupted run has left."""
-    return bool(pending.updates.packages or pending.unfinished or (reboot and pending.updates.reboot_reason))
+    return bool(pending.updates.packages or pending.unfinished or (reboot and pending.reboot_reason))
 
 
 def silent_blockers(unreachable: Mapping[str, str], accept: Sequence[str]) -> list[str]:

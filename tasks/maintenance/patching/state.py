@@ -8,15 +8,18 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, join_words, read_script, sh
 from nornir_stack.tasks.maintenance.health.checks.kernel import KERNEL
 from nornir_stack.tasks.maintenance.health.checks.packages import find_package_error
+from nornir_stack.tasks.maintenance.health.checks.stale_services import STALE_SERVICES
 from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE, parse_sections
 from nornir_stack.tasks.maintenance.patching.restarts import Restart, parse_restarts
 from nornir_stack.tasks.maintenance.roles import upkeep_of
 from nornir_stack.tasks.system.door import RoleState, own_boot_id
+from nornir_stack.text import shorten_list
 
 # The order of patching. The first role of a host counts.
 ROLE_ORDER = ("", "web", "db", "loadbalancer", "controller", "network", "storage")
-_PROBE = PRELUDE + FAILED_UNITS + "section kernel\n" + KERNEL.script + read_script("pending_updates.sh")
+_CHECKS = "".join(f"section {check.name}\n{check.script}" for check in (KERNEL, STALE_SERVICES))
+_PROBE = PRELUDE + FAILED_UNITS + _CHECKS + read_script("pending_updates.sh") + read_script("old_code.sh")
 _PROBE_SECONDS = 180.0
 
 
@@ -30,6 +33,8 @@ class PendingUpdates:
         kept_back: Packages whose updates apt does not install, because they are on hold or would remove others.
         unreachable: What apt could not fetch at the last refresh.
         restarts: The running services that these updates restart.
+        users: The other services whose programs or libraries these updates replace.
+        old_code: The services that already run a replaced program or library.
     """
 
     packages: tuple[str, ...] = ()
@@ -37,6 +42,8 @@ class PendingUpdates:
     kept_back: tuple[str, ...] = ()
     unreachable: tuple[str, ...] = ()
     restarts: tuple[Restart, ...] = ()
+    users: tuple[str, ...] = ()
+    old_code: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,6 +54,7 @@ class PatchState:
         boot_id: Changes with each boot.
         booting: The boot has not ended yet.
         active_services: Running services.
+        occupants: `sessions` if somebody has a terminal, and `VMs` if QEMU runs.
         role: The role that decides when the host is patched.
         is_compute: Nova runs instances on the host.
         is_hypervisor: The host runs VMs.
@@ -60,6 +68,7 @@ class PatchState:
     booting: bool = False
     failed_units: tuple[str, ...] = ()
     active_services: tuple[str, ...] = ()
+    occupants: tuple[str, ...] = ()
     role: str = ""
     is_compute: bool = False
     is_hypervisor: bool = False
@@ -80,6 +89,18 @@ class PatchState:
         return any(state.has_no_substitute for state in self.domains.values()) and not self.takes_turns
 
     @property
+    def is_occupied(self) -> bool:
+        """True if a reboot would end sessions or VMs without a question. Old code alone does not justify that."""
+        return bool(self.occupants) and not (self.is_compute or self.needs_outage)
+
+    @property
+    def reboot_reason(self) -> str:
+        """Why the host must reboot now. Empty if it need not."""
+        if self.updates.reboot_reason or self.is_occupied or not self.updates.old_code:
+            return self.updates.reboot_reason
+        return f"old code runs in {shorten_list(self.updates.old_code)}"
+
+    @property
     def vital_restarts(self) -> dict[Restart, str]:
         """The restarts that would interrupt users, each with what they lose. These updates wait until the host is out of service."""
         if not (self.is_compute or self.needs_outage):
@@ -93,9 +114,11 @@ class PatchState:
     @property
     def outage_reason(self) -> str:
         """Why the host must reboot, or leave service for an update. Empty if it need not."""
-        reasons = [self.updates.reboot_reason] if self.updates.reboot_reason else []
+        reasons = [self.reboot_reason] if self.reboot_reason else []
         for restart, loss in self.vital_restarts.items():
             reasons.append(f"an update of {join_words(restart.services)} interrupts {loss}")
+        if self.updates.users and not (reasons or self.is_occupied):
+            reasons.append(f"the updates replace code of {shorten_list(self.updates.users)}")
         return "; ".join(reasons)
 
     @property
@@ -147,12 +170,17 @@ def parse_patch_state(text: str) -> PatchState:
         raise RefusedError(f"The package manager cannot list updates: {problem}. Repair it on the host.")
     active_services = tuple(sections["active"].split())
     updates = _parse_updates(sections["updates"], KERNEL.parse(sections).reboot_reason)
+    restarts = parse_restarts(sections.get("restarts", ""), active_services)
+    restarted = {f"{service}.service" for restart in restarts for service in restart.services}
+    users = tuple(unit for unit in sections.get("users-of-updates", "").split() if unit not in restarted)
+    old_code = tuple(sections.get(STALE_SERVICES.name, "").split())
     return PatchState(
-        updates=replace(updates, restarts=parse_restarts(sections.get("restarts", ""), active_services)),
+        updates=replace(updates, restarts=restarts, users=users, old_code=old_code),
         boot_id=sections["boot-id"].strip(),
         booting=sections["state"].strip() == "starting",
         failed_units=tuple(sections["failed"].split()),
         active_services=active_services,
+        occupants=tuple(sections.get("occupants", "").split()),
         has_fixed_kernel=bool(sections.get("fixed-kernel", "").strip()),
     )
 

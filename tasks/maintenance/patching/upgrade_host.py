@@ -57,7 +57,7 @@ def reboot_host(task: Task, *, always: bool = False) -> Result[PatchState]:
     """Reboot the host if it needs a reboot, and wait for it."""
     node = Node(task)
     now = patch_state(task).value
-    if not (always or now.updates.reboot_reason):
+    if not (always or now.reboot_reason):
         return node.result(now)
     if now.has_fixed_kernel:
         start_anew(node, shutdown_seconds(task.nornir.inventory, [node.name], _STOP_SECONDS))
@@ -69,9 +69,9 @@ def reboot_host(task: Task, *, always: bool = False) -> Result[PatchState]:
 def useless_reboot_problems(booted: Mapping[str, PatchState]) -> list[str]:
     """Name the hosts that have just booted, and still need a reboot."""
     return [
-        f"{host} has rebooted, and still needs a reboot: {state.updates.reboot_reason}. Check what its boot loader starts."
+        f"{host} has rebooted, and still needs a reboot: {state.reboot_reason}. Check what its boot loader and its units start."
         for host, state in booted.items()
-        if state.updates.reboot_reason
+        if state.reboot_reason
     ]
 
 

@@ -251,10 +251,9 @@ def test_a_flag_of_the_operator_stays(machine: Machine) -> None:
     assert "noout" in machine.flags
 
 
-def test_the_reboot_has_replaced_old_code(machine: Machine) -> None:
-    """So only the new configuration files are left."""
+def test_new_configuration_files_are_named(machine: Machine) -> None:
+    """The reboot does not settle them."""
     machine.updates["hv1"].sections["updates"] = "Inst libc6 [1] (2 Debian:13/stable [amd64])"
-    machine.site["hv1"].answer("look for old libraries", "cron.service")
     machine.site["hv1"].answer("look for new configuration files", "/etc/a.dpkg-dist")
     (warning,) = warnings(machine.site.run(patch(reboot=True))).splitlines()
     assert "/etc/a.dpkg-dist" in warning

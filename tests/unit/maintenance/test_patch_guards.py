@@ -41,7 +41,6 @@ class Updates:
         self.sections |= dict.fromkeys(("kernel", "reboot-packages", "failed"), "") | sections
         self.after_upgrade = {"updates": "", "reboot-packages": "openssl"}
         host.answer("age of the package lists", "fresh")
-        host.answer("look for old libraries", "")
         host.answer("look for new configuration files", "")
         host.answer("list the VMs that are on", "")
         host.answer("list updates", self._probe)

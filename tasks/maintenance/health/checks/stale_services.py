@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from nornir_stack import read_script
 from nornir_stack.tasks.maintenance.health.check_definition import Context, HealthCheck, HealthProblem
 from nornir_stack.text import shorten_list
 
@@ -9,16 +10,13 @@ from nornir_stack.text import shorten_list
 def stale_service_problems(services: tuple[str, ...], _: Context) -> Iterator[HealthProblem]:
     """Report services that need a restart."""
     if services:
-        text = f"An update replaced files that these services use. Restart them: {shorten_list(services)}."
+        text = f"An update replaced files that these services use: {shorten_list(services)}. Run maintenance.patch."
         yield HealthProblem("warning", "services", text)
 
 
 STALE_SERVICES = HealthCheck(
     name="stale-services",
-    script=r"""
-for maps in $(grep -lsE ' /(usr/)?(lib|bin|sbin)[^ ]* \(deleted\)$' /proc/[0-9]*/maps 2>/dev/null); do
-    grep -m 1 -o '[^/]*\.service' "${maps%/maps}/cgroup" 2>/dev/null
-done | sort -u""",
+    script=read_script("stale_services.sh"),
     parse=lambda sections: tuple(sections["stale-services"].split()),
     find_problems=stale_service_problems,
 )
