@@ -119,6 +119,23 @@ def test_a_volume_is_restored_from_its_backup(cloud: Cloud) -> None:
     wait_for_answer(hello, "blockdev --getsize64 /dev/vdb", str(2 << 30))
 
 
+def test_a_snapshot_passes_the_check_of_the_space(cloud: Cloud) -> None:
+    """The scheduler would refuse it if it could not evaluate the function of the pool."""
+    alice = cloud.login("alice")
+
+    def take_snapshot(api: Any) -> str:
+        snapshot = api.block_storage.create_snapshot(volume_id=api.block_storage.find_volume("data").id, force=True)
+        wait_for(lambda: api.block_storage.get_snapshot(snapshot).status != "creating", 120, "the snapshot")
+        status = str(api.block_storage.get_snapshot(snapshot).status)
+        api.block_storage.delete_snapshot(snapshot)
+        api.block_storage.wait_for_delete(snapshot)
+        return status
+
+    assert alice(take_snapshot) == "available"
+    (pool,) = cloud.login("admin")(lambda c: list(c.block_storage.backend_pools()))
+    assert "free_capacity_gb" in pool.capabilities["filter_function"]
+
+
 def test_cinder_does_not_wait_for_nova_for_good(cloud: Cloud) -> None:
     """Cinder asks Nova before it refuses to detach a volume. Nova may be waiting for Cinder at that moment."""
 

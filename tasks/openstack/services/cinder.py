@@ -47,6 +47,11 @@ _BACKUPS_IN_SWIFT: dict[str, Section] = {
 _CORE_PROPERTIES = "checksum,container_format,disk_format,image_name,image_id,min_disk,min_ram,name,size,signature_verified"
 # The APIs of Cinder and Nova call each other. If all their processes do so at the same time, only a timeout ends the wait.
 _NOVA_SECONDS = 30
+_FILTERS = (
+    "AvailabilityZoneFilter,CapacityFilter,CapabilitiesFilter,DriverFilter"  # Cinder's own, and that for `filter_function`
+)
+# CapacityFilter adds up only the sizes of volumes. This counts what the pool really stores, so also the old blocks of snapshots.
+_HAS_ROOM = f"capabilities.free_capacity_gb * 100 >= capabilities.total_capacity_gb * {100 - CEPH_SHARE}"
 _DRIVERS = {
     "lvm": "cinder.volume.drivers.lvm.LVMVolumeDriver",
     "fake": "cinder.tests.fake_driver.FakeLoggingVolumeDriver",
@@ -84,7 +89,7 @@ def _configuration(topology: TopologyValues) -> Files:
 def _in_ceph(ceph: CephStorage) -> dict[str, Section]:
     """Return the options for volumes in Ceph."""
     return {
-        "DEFAULT": {"enabled_backends": CEPH_BACKEND},
+        "DEFAULT": {"enabled_backends": CEPH_BACKEND, "scheduler_default_filters": _FILTERS},
         CEPH_BACKEND: {
             "volume_driver": "cinder.volume.drivers.rbd.RBDDriver",
             "volume_backend_name": CEPH_BACKEND,
@@ -96,6 +101,7 @@ def _in_ceph(ceph: CephStorage) -> dict[str, Section]:
             # Cinder's default is 20 times the space. A full Ceph freezes all instances.
             "max_over_subscription_ratio": "1.0",
             "reserved_percentage": 100 - CEPH_SHARE,
+            "filter_function": _HAS_ROOM,
         },
     }
 

@@ -33,7 +33,7 @@ from nornir_stack.tasks.openstack.rabbitmq.cluster import (
     with_erlang_options,
 )
 from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller
-from nornir_stack.tasks.openstack.services import glance, nova
+from nornir_stack.tasks.openstack.services import cinder, glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.system.hostnames import hosts_file
 from tests.unit.cli.clouds import init_cloud
@@ -193,6 +193,13 @@ def test_settings_that_do_not_fit_the_shape(nr: Nornir, data: dict[str, Any], re
     nr.inventory.hosts["control1"].data |= data
     with pytest.raises(UsageError, match=reason):
         get_topology(nr.inventory)
+
+
+def test_cinder_counts_what_snapshots_store(nr: Nornir) -> None:
+    """Its scheduler ignores the function without this filter."""
+    sections = cinder.CINDER.configuration(get_topology(nr.inventory))[cinder.CINDER_CONF]
+    assert "DriverFilter" in sections["DEFAULT"]["scheduler_default_filters"]
+    assert sections["ceph"]["filter_function"].endswith("free_capacity_gb * 100 >= capabilities.total_capacity_gb * 55")
 
 
 def test_a_rejected_configuration_of_haproxy_is_not_written(nr: Nornir, scripted: Script) -> None:
