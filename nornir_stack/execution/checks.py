@@ -42,7 +42,7 @@ def ask_guards(context: RunContext, path: str, batch: tuple[str, ...], *, is_fir
         return (failed,)
     try:
         if context.takes_locks:
-            context.group_locks.lock_for_turns(batch, lambda: context.is_stopping)
+            context.lock_for_turns(batch)
     except NornirStackError as error:
         return (str(error),)
     for check in guard_checks(batch, context.nr.inventory, is_first=is_first):

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from nornir.core import Nornir
 
 from nornir_stack.changes.run_state import RunState
+from nornir_stack.connections import get_open_shell
 from nornir_stack.errors import CancelledError, UsageError
 from nornir_stack.execution.group_locks import GroupLocks
 from nornir_stack.execution.host_runner import HostRunner
@@ -71,7 +72,7 @@ class RunContext:
     group_locks: GroupLocks = field(init=False)
 
     def __post_init__(self) -> None:
-        self.group_locks = GroupLocks(self.nr.inventory, self.owner, self.lock_timeout)
+        self.group_locks = GroupLocks(self.nr.inventory, self.owner, self.lock_timeout, self._try_locks)
         self.processors = isolate_errors(self.nr.processors, self.emit.warnings.append)
         self.placement = placement_of(self.nr)
         self.stages_with_turns: set[str] = set()  # a host of an earlier batch may still recover from its turn
@@ -136,7 +137,8 @@ class RunContext:
         if not self.takes_locks:
             return
         wanted = [name for name in hosts if name not in self.locked_hosts]
-        self.group_locks.lock_for_changes(wanted, lambda: self.is_stopping)
+        witnesses = self.group_locks.lock_for_changes(wanted, lambda: self.is_stopping)
+        wanted = [name for name in dict.fromkeys([*wanted, *witnesses]) if name not in self.locked_hosts]
         end = time.monotonic() + self.lock_timeout
         reported = ""
         while wanted:
@@ -159,6 +161,28 @@ class RunContext:
             reported = problem
             interruption = self.state.aborted if self.uninterruptible else self.state.stop
             interruption.wait(random.uniform(MIN_PAUSE, MAX_PAUSE))  # noqa: S311  so that two runs do not meet again
+
+    def lock_at_once(self, names: Iterable[str]) -> None:
+        """Lock hosts in this thread, or raise LockedError without waiting."""
+        for name in names:
+            if name not in self.locked_hosts:
+                self.lock_attempts[name] = None
+                if holder := self.placement.lock(self.nr.inventory.hosts[name], self.nr.config, self.owner):
+                    raise LockedError(name, holder, host=name)
+                self.locked_hosts.add(name)
+
+    def lock_for_turns(self, batch: Sequence[str]) -> None:
+        """Lock all that counts on these hosts. Under `nr.run`, their site and their clusters have no lock until now."""
+        self.lock_at_once(self.group_locks.lock_for_changes(batch, lambda: self.is_stopping))
+        self.group_locks.lock_for_turns(batch, lambda: self.is_stopping)
+
+    def _try_locks(self, names: Sequence[str]) -> bool:
+        """Lock hosts. Return whether all were free. One that does not answer may be rebooting for another run."""
+        try:
+            self.lock_at_once(names)
+        except LockedError:
+            return False
+        return bool(names) and all(get_open_shell(self.nr.inventory.hosts[name]) for name in names)
 
     def unlock(self) -> None:
         """Release all locks of this run."""

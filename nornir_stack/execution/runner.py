@@ -28,7 +28,6 @@ from nornir_stack.execution.run_context import RunContext
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
 from nornir_stack.execution.subtasks import accepts_dry_run
 from nornir_stack.execution.threads import DeadlineRunner
-from nornir_stack.lock_held_error import LockedError
 from nornir_stack.node.unfinished_writes import call_task
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.results.events import Emitter
@@ -143,13 +142,7 @@ class _Calls:
 
     def _lock(self, host: Host) -> None:
         """Lock a host before a change. Tasks that only read, and those of plugins, may have no shell to take a lock with."""
-        context = self.context
-        if host.name in context.locked_hosts:
-            return
-        context.lock_attempts[host.name] = None
-        if holder := locks.lock_host(host, context.nr.config, context.owner):
-            raise LockedError(host.name, holder, host=host.name)
-        context.locked_hosts.add(host.name)
+        self.context.lock_at_once([host.name])
 
     def give_turns(self, turns: Turns) -> None:
         succeeded = self.succeeded - turns.failed

@@ -1,10 +1,14 @@
 # shellcheck shell=sh
-# shellcheck disable=SC3013  # dash, bash and busybox all have -ef
+# shellcheck disable=SC3013,SC3067  # dash, bash and busybox all have -ef and -O
 # Lock the file $1 on file descriptor 9 of this shell, and write the owner $2 into it.
 # $3: the folder of the file, if it has to be private to this user. In /tmp, another user could put a link at the path.
 # If another owner has the lock, print its name and end with exit code 75 (EX_TEMPFAIL of sysexits.h).
 _code=0
 [ -z "$3" ] || _own_folder "$3" || _code=1
+# Every user can create files in /run/lock, and could hold such a lock forever.
+if [ "$_code" = 0 ] && { [ -L "$1" ] || { [ -e "$1" ] && ! [ -O "$1" ]; }; }; then
+    _aside=$(mktemp -d "$1.XXXXXX") && mv -- "$1" "$_aside/" || _code=1
+fi
 [ "$_code" = 1 ] || (umask 077; : >>"$1") || _code=1
 _tries=0
 while [ "$_code" = 0 ]; do

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import signal
 import subprocess
@@ -493,6 +494,19 @@ def lock_name() -> Iterator[str]:
     name = f"nornir-stack-test-{uuid4().hex}"
     yield name
     subprocess.run(["rm", "-rf", f"/tmp/{name}-1001", f"/tmp/{name}-1002"], check=True)  # noqa: S108  the shell's folders
+
+
+@pytest.mark.heavy
+def test_another_user_cannot_hold_the_lock_of_root(tmp_path: Path) -> None:
+    """That user has created the file first."""
+    path = tmp_path / "lock"
+    shell = ShellConnection(UserTransport(0))
+    with path.open("w") as planted:
+        fcntl.flock(planted, fcntl.LOCK_EX)
+        os.chown(path, 1001, 1001)
+        shell.lock(str(path), "ann")
+    assert (path.stat().st_uid, path.read_text()) == (0, "ann\n")
+    shell.close()
 
 
 @pytest.mark.heavy

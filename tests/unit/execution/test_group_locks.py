@@ -7,6 +7,8 @@ from contextlib import contextmanager
 import pytest
 
 from nornir_stack import Chain, Cluster, LockedError, Node, Stage, chain, hosts, interrupts_host
+from nornir_stack.execution import locks
+from nornir_stack.execution.runner import StackRunner
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
 
@@ -21,7 +23,26 @@ GROUPS = {
 
 
 @pytest.fixture
-def site(scripted):
+def owners(monkeypatch):
+    """Give the scripted hosts locks. Return the owner of each host that is locked."""
+    owners, connect = {}, locks.lock_host
+
+    def lock(host, config, who):
+        connect(host, config, who)
+        owner = owners.setdefault(host.name, who)
+        return "" if owner == who else owner
+
+    def unlock(host, who):
+        if owners.get(host.name) == who:
+            del owners[host.name]
+
+    monkeypatch.setattr(locks, "lock_host", lock)
+    monkeypatch.setattr(locks, "unlock_host", unlock)
+    return owners
+
+
+@pytest.fixture
+def site(scripted, owners):
     return scripted(fleet(GROUPS, {name: {"connection": "none"} for name in GROUPS["api"]}))
 
 
@@ -85,6 +106,49 @@ def test_a_cluster_has_one_lock(site):
     Cluster("kv", hosts("a1", "c1"), observe=change, bootstrap=change, join=join)
     with other_run(site, change, "a1"), pytest.raises(LockedError, match="'kv' is locked"):
         site.run(change, on=hosts("c1"), wait=0)
+
+
+@pytest.mark.parametrize(("first", "second"), [("db1", "lb1"), ("api1", "api2"), ("a1", "c1")])
+def test_runs_on_two_machines_meet_on_the_hosts(site, tmp_path, monkeypatch, first, second):
+    """One of the hosts is dead."""
+    Cluster("kv", hosts("a1", "c1"), observe=change, bootstrap=change, join=join)
+    site["hv1"].reachable = False
+    with other_run(site, change, first):
+        monkeypatch.setenv("NORNIR_STACK_LOCKS", str(tmp_path / "other machine"))
+        with pytest.raises(LockedError, match=r"is locked by .*\(stay\)"):
+            site.run(change, on=hosts(second), wait=0)
+    assert site.run(change, on=hosts(second), wait=0).ok
+
+
+@pytest.mark.parametrize(("host", "locked"), [("a1", {"a1"}), ("db5", {"db1", "db3", "db4", "db5"})])
+def test_a_run_locks_few_other_hosts(scripted, owners, host, locked):
+    """A plain host costs no other login. A VM may not exist yet, and a skipped host is never contacted."""
+    groups = {"app": ["a1", "a2"], "db": [f"db{number}" for number in range(7)], "vm": ["db0"]}
+    with other_run(scripted(fleet(groups, {"db2": {"skip": "repair"}})), change, host):
+        assert set(owners) == locked
+    assert not owners
+
+
+def test_nr_run_locks_the_site_before_a_turn(site, owners):
+    def restart_hypervisor(task):
+        return restart(task) if task.host.name == "hv1" else None
+
+    owners["lb1"] = "a colleague"
+    results = site.nr.with_runner(StackRunner()).run(restart_hypervisor, raise_on_error=False)
+    assert "lb1 is locked by a colleague" in str(results["hv1"].exception)
+
+
+@pytest.mark.parametrize(("group", "host"), [("", "db1"), ("app", "a1")])
+def test_a_local_user_cannot_keep_runs_away(site, group, host):
+    """Only a run has the lock of a host too."""
+    with locks.inventory_lock(site.nr.inventory, "a stranger", 0, lambda: False, group=group):
+        assert site.run(restart if group else change, on=hosts(host), wait=0).ok
+
+
+def test_a_silent_host_may_be_rebooting_for_the_other_run(site):
+    site["a2"].reachable = False
+    with locks.inventory_lock(site.nr.inventory, "a colleague", 0, lambda: False, group="app"):
+        assert "locked by a colleague" in reasons(site.run(restart, on=hosts("a1"), wait=0))
 
 
 def test_two_runs_do_not_interrupt_one_group(site):
