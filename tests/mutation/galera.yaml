@@ -55,6 +55,7 @@ dangerous:
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_stalls.py
       - tests/unit/galera/test_given_up.py
+      - tests/unit/galera/test_missing_state_file.py
     survivors:
       "_remerge_stages: no filter: member.non_primary and member.wsrep":
         The mutant only adds a wait, which reads.

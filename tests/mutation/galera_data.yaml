@@ -6,9 +6,10 @@ dangerous:
       - tests/unit/galera/test_backup.py
       - tests/unit/galera/test_backup_guards.py
       - tests/unit/galera/test_percona.py
+      - tests/unit/galera/test_second_copy.py
   tasks/galera/backups/plan.py:
     danger: Decides which backups expire, and refuses a backup that would fill a disk or disturb the cluster.
-    tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py]
+    tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_second_copy.py]
   tasks/galera/backups/catalog.py:
     danger: Names the folder in which backups are deleted.
     tests: [tests/unit/galera/test_backup_guards.py]

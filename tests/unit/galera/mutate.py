@@ -41,13 +41,13 @@ PAGE = Path(__file__).parent / "mutation.md"
 DECIDED = ("planning_plan", "planning_cases", "health", "recover", "stalls", "interruptions")
 # A module's tests, those first that are likeliest to fail soon; "states" is a sample of all states.
 RULES = {
-    "member": ("member", "planning_cases", "health", "probe", "states"),
+    "member": ("member", "planning_cases", "health", "probe", "missing_state_file", "states"),
     "probe": ("probe_parser", "probe"),
     "plan": DECIDED,
     "components": (*DECIDED, "alive", "states"),
     "health": ("health", "planning_cases", "recover", "rolling_restart", "stalls", "interruptions", "states"),
     "divergence": (*DECIDED, "states"),
-    "bootstrap": (*DECIDED, "states"),
+    "bootstrap": (*DECIDED, "missing_state_file", "states"),
     "recovery": (*DECIDED, "states"),
     "restart_order": ("rolling_restart", "restart_order", "stalls"),
     "stalls": ("stalls",),
