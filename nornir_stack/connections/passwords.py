@@ -5,10 +5,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from nornir.core.configuration import Config
-from nornir.core.inventory import Host, Inventory
+from nornir.core.inventory import Defaults, Host, Inventory
 from nornir.core.plugins.connections import ConnectionPlugin
 
-from nornir_stack.redaction.masking import remember_secret
+from nornir_stack.redaction.masking import hide_possible_word, remember_secret
+from nornir_stack.redaction.own_keys import hide_plain_secrets
 from nornir_stack.redaction.spellings import MIN_LENGTH
 from nornir_stack.secret import Secret
 lazy from nornir_stack.validation import DataPath
@@ -28,16 +29,20 @@ def plain_passwords(options: Mapping[str, Any]) -> Iterator[tuple[DataPath, str]
 
 
 def hide_passwords(options: Mapping[str, Any]) -> None:
-    """Redact the plain passwords of these options in all texts from now on, unless they are too short for that."""
+    """Redact the plain passwords of these options in all texts from now on. A very short one would hide half of each text."""
     for _, password in plain_passwords(options):
         if len(password) >= MIN_LENGTH:
             remember_secret(password)
+        else:
+            hide_possible_word(password)
 
 
 def hide_inventory_passwords(inventory: Inventory) -> None:
-    """Redact the plain passwords of all logins of an inventory from now on."""
-    for owner in (*inventory.hosts.values(), *inventory.groups.values(), inventory.defaults):
+    """Redact the plain passwords of all logins and data of an inventory from now on."""
+    owners: list[Host | Defaults] = [*inventory.hosts.values(), *inventory.groups.values(), inventory.defaults]
+    for owner in owners:
         hide_passwords(owner.dict())
+        hide_plain_secrets(owner.data)
 
 
 def reveal_secrets(options: Any) -> Any:

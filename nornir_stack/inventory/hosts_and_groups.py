@@ -15,7 +15,6 @@ from nornir_stack.inventory.connection_options import convert_extras, option_pro
 from nornir_stack.inventory.maximum_sizes import MAX_DEPTH, MAX_INHERITED_GROUPS, find_overgrown_group
 from nornir_stack.inventory.spelling import similar_files
 from nornir_stack.inventory.yaml_source import Problem, Source, read_source
-from nornir_stack.redaction.spellings import MIN_LENGTH
 from nornir_stack.secret import Secret, is_reference
 from nornir_stack.selection.selectors import DeclaredGroups
 from nornir_stack.settings import Port, Text, join_path
@@ -165,8 +164,6 @@ def _warn_about_passwords(source: Source, path: schema.DataPath, parts: Mapping[
         if (*path, *inner) not in source.lines or is_reference(password):  # from a plugin without `!secret`, or an error
             continue
         text = f"{join_path(*inner)}: {schema.PLAIN_SECRET}"
-        if len(password) < MIN_LENGTH:
-            text += " It is also too short to be hidden in reports."
         source.add_problem((*path, *inner), text, _name(path), warning=True)
 
 

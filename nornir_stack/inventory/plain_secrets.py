@@ -7,14 +7,10 @@ from typing import Any
 
 from nornir_stack.inventory.problems import ProblemList
 from nornir_stack.inventory.yaml_source import Problem, Source
-from nornir_stack.redaction.masking import PRIVATE_KEY_MARKER, is_harmless_value
+from nornir_stack.redaction.masking import PRIVATE_KEY_MARKER
+from nornir_stack.redaction.own_keys import URL_WITH_PASSWORD, is_plain_password
 from nornir_stack.validation import PLAIN_SECRET, DataPath
 
-# Narrower than the rule that hides values in diffs, because a false warning would come back at each check.
-_SECRET_KEY = re.compile(
-    r"(password|passwd|passphrase|secret|token|(secret|private|api)_key|(^|_)(pw|pass|psk))$", re.IGNORECASE
-)
-_URL_WITH_PASSWORD = re.compile(r"://[^:/@\s]*:[^/@\s]+@")
 _CLOUDS_SECRET = re.compile(r"^[^#]*\b(password|application_credential_secret|token): +[^\s#]")
 _REMEDY = "Write the whole value as a `!secret`. If this key does not take one, keep the file out of git."
 
@@ -70,7 +66,7 @@ def _find_secrets(value: Any, path: DataPath) -> Iterator[tuple[DataPath, str]]:
         return
     elif PRIVATE_KEY_MARKER.search(value):
         yield path, f"a private key in plain text. {_REMEDY}"
-    elif _URL_WITH_PASSWORD.search(value):
+    elif URL_WITH_PASSWORD.search(value):
         yield path, f"a URL with a password in plain text. {_REMEDY}"
-    elif _SECRET_KEY.search(str(path[-1])) and not is_harmless_value(value):
+    elif is_plain_password(path[-1], value):
         yield path, PLAIN_SECRET

@@ -17,6 +17,9 @@ _LONG_WORD = re.compile(r"(?<!\S)\S{16,}")
 _revealed: set[str] = set()
 # Texts that outputs hide, but that do not make a file secret: a line of a secret can be "-----END CERTIFICATE-----".
 _parts: set[str] = set()
+# Passwords that are also ordinary words, or very short. Outputs hide them only where a password is expected.
+_words: set[str] = set()
+_BEFORE_WORD = rf"{_LEADING_KEYWORD}|(?i:(?<![a-z])(?:pw|psk|key))['\"]?[ \t]*[=:][ \t'\"]*"
 # A host's output could otherwise rewrite a terminal (ECMA-48), or show a line in another order than programs read it (Unicode's
 # bidirectional controls, CVE-2021-42574). Tabs and line ends stay.
 _CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)")
@@ -60,6 +63,14 @@ def remember_secret(value: str) -> None:
 def hide_in_outputs(text: str) -> None:
     """Hide a text like a secret. Unlike a revealed secret, it does not make a file private."""
     _parts.add(text)
+
+
+def hide_possible_word(password: str) -> None:
+    """Do what `hide_in_outputs` does. But hide a password such as `admin` or `lab` only after a word such as `password=`."""
+    if len(password) >= MIN_LENGTH and not is_weak(password):
+        hide_in_outputs(password)
+    elif password.strip():
+        _words.add(password)
 
 
 def contains_secret(text: str, *, escaped: bool = True) -> bool:
@@ -177,6 +188,9 @@ def hide_secrets(text: str) -> str:
     """Hide revealed secrets. Each line of a secret with several lines is hidden."""
     for value in _index.update().find(text):
         text = text.replace(value, MASK)
+    for word in _words.copy():
+        if word in text:
+            text = re.sub(rf"({_BEFORE_WORD}){re.escape(word)}(?![\w*-])", rf"\1{MASK}", text)
     return text
 
 

@@ -31,6 +31,7 @@ def _secrets_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
     """Start each test without revealed secrets. A process redacts all secrets that it has revealed."""
     monkeypatch.setattr("nornir_stack.redaction.masking._revealed", set())
     monkeypatch.setattr("nornir_stack.redaction.masking._parts", set())
+    monkeypatch.setattr("nornir_stack.redaction.masking._words", set())
     monkeypatch.setattr("nornir_stack.redaction.reveals._by_host", {})
 
 

@@ -22,6 +22,6 @@ problems:
   - 'hosts.yaml:4: lb1: connection_options.ssh.password: expected a secret. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`.'
 warnings:
   - 'hosts.yaml:1: db1: password: a password in plain text. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`.'
-  - 'hosts.yaml:2: db2: password: a password in plain text. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`. It is also too short to be hidden in reports.'
+  - 'hosts.yaml:2: db2: password: a password in plain text. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`.'
   - 'groups.yaml:5: db1, db2: galera.root_password: a password in plain text. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`.'
   - 'groups.yaml:6: db1, db2, db3: galera.users.0.password: a password in plain text. Write `!secret env:NAME`, `!secret file:PATH` or `!secret cmd:COMMAND`.'

@@ -17,7 +17,7 @@ from nornir_stack import Chain, InventoryError, Node, Result, RunFailedError, Se
 from nornir_stack.cli.main import main
 from nornir_stack.cli.schedule import schedule_of
 from nornir_stack.inventory import load
-from nornir_stack.redaction.masking import MASK, redact
+from nornir_stack.redaction.masking import MASK, contains_secret, redact
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.testing.ssh_server import PASSWORD, USER, serving
 from tests import CASES_DIR
@@ -106,7 +106,7 @@ def test_the_inventory_is_the_same_as_in_nornir(case: str, path: str) -> None:
 
 
 def test_plain_passwords_are_warned_about_and_hidden() -> None:
-    """That includes the options of other packages' connections. A password in the user's data gets only the warning."""
+    """That includes the options of other packages' connections."""
     warnings = [warning.text.partition(":")[0] for warning in load(CASES / "course").warnings if "plain text" in warning.text]
     assert warnings == [
         "password",
@@ -117,6 +117,28 @@ def test_plain_passwords_are_warned_about_and_hidden() -> None:
         "password",
     ]
     assert set(redact("wrong-on-purpose enable-word napalm-word scrapli-word class-password").split()) == {MASK}
+
+
+def test_passwords_in_own_keys_are_hidden_and_make_no_file_private(tmp_path: Path) -> None:
+    """Of a URL or a key, only the secret part is hidden."""
+    key = "debug true\\n-----BEGIN PRIVATE KEY-----\\nMC4CAQAwBQYDK2VwBCIEIA\\n-----END PRIVATE KEY-----"
+    data = f'{{shop: [{{db_pw: Tr0ub4dor}}], url: "amqp://shop:c%40rrot-Z9@queue/", pem: "{key}"}}'
+    (tmp_path / "hosts.yaml").write_text(f"web1: {{data: {data}}}\n")
+    load(tmp_path).require()
+    assert set(redact("Tr0ub4dor c%40rrot-Z9 c@rrot-Z9 MC4CAQAwBQYDK2VwBCIEIA").split()) == {MASK}
+    assert redact("shop queue debug true") == "shop queue debug true"
+    assert not contains_secret("password = Tr0ub4dor")
+
+
+@pytest.mark.parametrize(("entry", "word"), [("{data: {shop_password: admin}}", "admin"), ("{password: lab}", "lab")])
+def test_a_word_is_hidden_only_where_a_password_is_expected(entry: str, word: str, tmp_path: Path) -> None:
+    (tmp_path / "hosts.yaml").write_text(f"web1: {entry}\n")
+    load(tmp_path).require()
+    for text in ("login --password={} failed", "{{'db_pw': '{}'}}", "enable secret {}"):
+        assert redact(text.format(word)) == text.format(MASK)
+    ordinary = f"The user {word} has the key {word}, and the password {word}2."
+    assert redact(ordinary) == ordinary
+    assert not contains_secret(f"password = {word}")
 
 
 def test_a_password_in_clouds_yaml_is_warned_about(tmp_path: Path) -> None:
