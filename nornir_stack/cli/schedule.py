@@ -22,13 +22,14 @@ from nornir_stack.cli.output import print_line
 from nornir_stack.cli.run.quiet import Outcome, program_path, run_once
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory import load
-from nornir_stack.inventory.declared_secrets import environment_secrets
-from nornir_stack.inventory.schedule_settings import schedule_settings
+from nornir_stack.inventory.schedule_settings import ScheduleData, schedule_settings
+from nornir_stack.inventory.unattended_logins import KEY_ADVICE, ssh_hosts, try_unattended_logins
 from nornir_stack.notifications.incident_files import job_lock, open_incidents
 from nornir_stack.notifications.mail_and_chat import ping
 from nornir_stack.notifications.problems import Problems
 from nornir_stack.notifications.when_to_send import add_to_outage, alert, deliver, has_new_problems, only_repeats
 from nornir_stack.scheduler.jobs import Job, Step, backup_place_problems, fitting_jobs
+from nornir_stack.scheduler.requirements import archive_place_problems, receiver_problems, secret_problems
 from nornir_stack.scheduler.systemd_and_cron import (
     CRONTABS,
     UNITS,
@@ -42,7 +43,7 @@ from nornir_stack.scheduler.systemd_and_cron import (
     systemd_files,
     unit_name,
 )
-from nornir_stack.text import did_you_mean, format_duration
+from nornir_stack.text import did_you_mean, format_duration, shorten_list
 lazy from nornir_stack.cli.options.parser import build
 
 _BOOTED = Path("/run/systemd/system")  # sd_booted(3)
@@ -65,12 +66,13 @@ def command(args: Namespace) -> int:
     if args.verb == "remove":
         return _install(schedule, (), dry_run=args.dry_run)
     inventory = load(schedule.inventory).require().inventory
-    _refuse_environment_secrets(inventory)
-    if problems := backup_place_problems(inventory, schedule_settings(inventory)):
+    settings = schedule_settings(inventory)
+    jobs = _jobs(inventory)
+    problems = [*secret_problems(inventory), *_place_problems(inventory, settings), *receiver_problems(settings)]
+    if problems := problems or _login_problems(schedule, inventory):
         raise UsageError("\n".join([*problems, "No job was installed."]))
-    exit_code = _install(schedule, _jobs(inventory), dry_run=args.dry_run)
+    exit_code = _install(schedule, jobs, dry_run=args.dry_run)
     _warn_without_cron(schedule)
-    _warn_without_recipient(schedule, inventory)
     return exit_code
 
 
@@ -93,20 +95,20 @@ def _warn_without_cron(schedule: Schedule) -> None:
         print_line("Warning: no job will start, because this machine does not have cron. Install the package cron.")
 
 
-def _warn_without_recipient(schedule: Schedule, inventory: Inventory) -> None:
-    """Cron mails the output of a job to its user, but a timer does not."""
-    settings = schedule_settings(inventory)
-    if _uses_timers(schedule) and not (settings.mail_to or settings.notify or settings.ping):
-        print_line("Warning: the messages of the jobs reach only the journal. Set mail_to, notify or ping under 'schedule'.")
+def _place_problems(inventory: Inventory, settings: ScheduleData) -> list[str]:
+    return [*backup_place_problems(inventory, settings), *archive_place_problems(inventory)]
 
 
-def _refuse_environment_secrets(inventory: Inventory) -> None:
-    """Refuse secrets that only the operator's shell has. The first backup would fail, and perhaps also its message."""
-    problems = []
-    for secret in environment_secrets(inventory):
-        problems.append(f"{secret.where}: jobs do not have your environment, so they cannot read {secret.reference}.")
-    if problems:
-        raise UsageError("\n".join([*problems, "Use file:PATH or cmd:COMMAND for these secrets. No job was installed."]))
+def _login_problems(schedule: Schedule, inventory: Inventory) -> list[str]:
+    """Log in as the jobs will. A host that is down or not yet created must not leave the others without backups."""
+    trial = try_unattended_logins(
+        schedule.inventory, ssh_hosts(inventory), user=schedule.user, folder=schedule.inventory.parent
+    )
+    if trial.unreached:
+        print_line(f"Warning: {schedule.user} does not reach {shorten_list(trial.unreached)}, so that login is untested.")
+    if not trial.refused:
+        return []
+    return [f"The jobs run as {schedule.user} without an SSH agent, and then {trial.describe_refusals()}", KEY_ADVICE]
 
 
 def _jobs(inventory: Inventory) -> tuple[Job, ...]:
@@ -256,7 +258,7 @@ def _run(schedule: Schedule, args: Namespace) -> int:
             problems, has_failed = _run_steps(schedule, jobs[args.job], history)
             found |= problems
         if not errors and args.job == _BACKUP:  # a copied crontab has not passed `install`
-            found["backup_host"] = Problems(tuple(backup_place_problems(loaded.inventory, settings)))
+            found["backup_host"] = Problems(tuple(_place_problems(loaded.inventory, settings)))
         parts, send = _named(schedule, found), partial(deliver, settings)
         if not errors and args.job != _STATUS and _STATUS in jobs and has_new_problems(history, parts):
             parts = _without_incident(schedule, jobs[_STATUS], jobs[args.job], parts, send)
@@ -273,25 +275,25 @@ def _named(schedule: Schedule, found: Mapping[str, Problems]) -> dict[str, Probl
 def _without_incident(
     schedule: Schedule, status: Job, job: Job, parts: dict[str, Problems], send: Callable[[str], None]
 ) -> dict[str, Problems]:
-    """Return the parts that a job may report. If a service or a member is down, only the job `status` has the right advice.
+    """Leave out the parts that only repeat an incident of the job `status`, which has the right advice.
 
     That job may not have noticed the incident yet, so its steps run now.
     """
     history = _history(schedule, status.name)
     status_problems, _ = _run_steps(schedule, status, history)
     found = _named(schedule, status_problems)
-    if any(problems.is_outage for problems in found.values()):
-        alert(history, found, send)
-        add_to_outage(history, [part.removeprefix(f"{schedule.name} ") for part, problems in parts.items() if problems.lines])
-        return {part: problems for part, problems in parts.items() if not problems.lines}
-
     if not any(problems.lines for problems in found.values()):
         return parts
     alert(history, found, send)
     known = open_incidents(_history(schedule, job.name))
-    # Work that was not done, such as a backup, is a separate problem.
-    work = {f"{schedule.name} {step.chain}" for step in job.steps if step.command == "run" and not step.optional}
-    return {part: now for part, now in parts.items() if part in work or not only_repeats(known.get(part), now, found.values())}
+    held = [part for part, now in parts.items() if only_repeats(known.get(part), now, found.values())]
+    if any(problems.is_outage for problems in found.values()):
+        add_to_outage(history, [part.removeprefix(f"{schedule.name} ") for part in held])
+    else:
+        # While the service works, work that was not done is a separate problem, such as a backup.
+        work = {f"{schedule.name} {step.chain}" for step in job.steps if step.command == "run" and not step.optional}
+        held = [part for part in held if part not in work]
+    return {part: now for part, now in parts.items() if part not in held}
 
 
 def _run_steps(schedule: Schedule, job: Job, history: str) -> tuple[dict[str, Problems], bool]:

@@ -122,10 +122,10 @@ def _connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], l
     return plugin.connection
 
 
-def try_new_login(host: Host, config: Config) -> None:
+def try_new_login(host: Host, config: Config, **extras: Any) -> None:
     """Log in by SSH once more, next to the open connection, and run a command. Raise ConnectError if that fails."""
     try:
-        if not _connect(host, _TRIAL, config, {}, ("", "")).run(command("true"), timeout=_TRIAL_SECONDS).ok:
+        if not _connect(host, _TRIAL, config, extras, ("", "")).run(command("true"), timeout=_TRIAL_SECONDS).ok:
             raise ConnectError(f"{host.name}: a new login cannot run commands.")
     except TimedOutError as error:
         raise ConnectError(str(error)) from None

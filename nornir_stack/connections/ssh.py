@@ -60,6 +60,7 @@ class SshPlugin(Plugin[ShellConnection]):
         connect_timeout: float | None = None,
         open_shell: Callable[[], Jump | None] | None = None,
         learned_keys: Path | None = None,
+        use_agent: bool = True,
     ) -> ShellConnection:
         """Log in, check the host key, and start a shell as root.
 
@@ -74,13 +75,16 @@ class SshPlugin(Plugin[ShellConnection]):
             connect_timeout: The time limit in seconds for the login (default: 10) and for each new channel (default: 30).
             open_shell: Returns the shell of the jump host, or None. ProxyJump and ProxyCommand in ssh_config win, even if they are `none`.
             learned_keys: A further file with host keys. It is not used together with `known_hosts`.
+            use_agent: False ignores the agent, also an IdentityAgent of ssh_config.
         """
         if not login.hostname:
             raise UsageError("The connection 'ssh' needs a hostname.")
         timeout = connect_timeout or CONNECT_SECONDS
         has_credentials, near = True, None
         try:
-            options = _client_options(login, known_hosts=known_hosts, client_keys=client_keys, config=config)
+            options = _client_options(
+                login, known_hosts=known_hosts, client_keys=client_keys, config=config, use_agent=use_agent
+            )
             has_credentials = bool(options.client_keys or options.agent_path or options.password)
             jump = open_shell() if open_shell and not _has_own_proxy(options) else None
             near = jump.open_socket((options.host, options.port)) if jump else None
@@ -133,7 +137,7 @@ def _has_own_proxy(options: asyncssh.SSHClientConnectionOptions) -> bool:
 
 
 def _client_options(
-    login: Login, *, known_hosts: str | None, client_keys: Sequence[str] | None, config: Sequence[str] | None
+    login: Login, *, known_hosts: str | None, client_keys: Sequence[str] | None, config: Sequence[str] | None, use_agent: bool
 ) -> asyncssh.SSHClientConnectionOptions:
     if config is None and _USER_CONFIG.expanduser().is_file():
         config = [str(_USER_CONFIG.expanduser())]
@@ -146,7 +150,7 @@ def _client_options(
         "known_hosts": b"" if is_missing else known_hosts,
         "client_keys": client_keys,
         # asyncssh would first offer all keys of the agent, and sshd allows only six attempts (MaxAuthTries).
-        "agent_path": "" if client_keys else None,
+        "agent_path": "" if client_keys or not use_agent else None,
     }
     create = partial(
         asyncssh.SSHClientConnectionOptions,
@@ -161,7 +165,8 @@ def _client_options(
     except UnicodeDecodeError:
         raise UsageError(f"{', '.join(config or ())} or a file that it includes is not UTF-8 text. Save it as UTF-8.") from None
     except asyncssh.KeyImportError:
-        if not (agent := os.environ.get("SSH_AUTH_SOCK")):
+        agent = os.environ.get("SSH_AUTH_SOCK")
+        if not (agent and use_agent):
             raise
         options = create(ignore_encrypted=True, agent_path=agent)  # only the agent can use a key with a passphrase
     if options.known_hosts is None:

@@ -8,8 +8,10 @@ from nornir_stack.inventory.networks import networks_of, read_networks
 from nornir_stack.inventory.roles import addresses_of, declared_by, declared_names, service_address
 from nornir_stack.inventory.yaml_source import Problem
 lazy from nornir_stack.inventory.show import HostRow, host_rows
+lazy from nornir_stack.inventory.unattended_logins import KEY_ADVICE, logged_in_hosts, try_unattended_logins
 
 __all__ = [
+    "KEY_ADVICE",
     "HostRow",
     "LoadedInventory",
     "Network",
@@ -22,8 +24,10 @@ __all__ = [
     "host_rows",
     "learned_keys_file",
     "load",
+    "logged_in_hosts",
     "networks_of",
     "read_networks",
     "reserved_addresses",
     "service_address",
+    "try_unattended_logins",
 ]

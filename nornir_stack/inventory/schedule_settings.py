@@ -21,7 +21,8 @@ class ScheduleData:
             `schedule install` needs it, unless the cluster has a bucket or `site.backup` saves it.
         backup_folder: The folder of these backups.
         keep_backups: The number of full backups to keep.
-        mail_to: Who gets the messages by this machine's mail server. A crontab sends them without this.
+        mail_to: Who gets the messages by this machine's mail server. Without `notify`, `schedule install` needs it,
+            and `[]` leaves them to the journal or to cron.
         notify: URLs of Apprise, such as those of Slack, Matrix, Teams or a mail server.
         ping: A URL for each job, which is requested after the job has succeeded. The service behind it warns if the requests stop.
     """
@@ -29,7 +30,7 @@ class ScheduleData:
     backup_host: Text | None = None
     backup_folder: AbsolutePath | None = None
     keep_backups: PositiveInt = 7
-    mail_to: tuple[MailAddress, ...] = ()
+    mail_to: tuple[MailAddress, ...] | None = None
     notify: tuple[Secret, ...] = ()
     ping: dict[Text, Secret] = field(default_factory=dict)
 

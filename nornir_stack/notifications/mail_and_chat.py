@@ -19,6 +19,11 @@ from nornir_stack.secret import Secret
 
 _SECONDS = 30
 _SENDMAIL = "/usr/sbin/sendmail"  # not in the PATH of users
+NO_SENDMAIL = "schedule.mail_to: this machine has no sendmail. Install a mail server, or use schedule.notify with mailtos://."
+NO_APPRISE = (
+    "schedule.notify needs the package apprise. "
+    "Run scripts/install notify, or in your environment: pip install 'nornir-stack[notify]'"
+)
 
 
 def notify(settings: ScheduleData, message: str) -> list[str]:
@@ -31,8 +36,8 @@ def notify(settings: ScheduleData, message: str) -> list[str]:
         NornirStackError: No channel works.
     """
     channels: list[Callable[[str], None]] = []
-    if settings.mail_to:
-        channels.append(lambda text: send_mail(settings.mail_to, text))
+    if recipients := settings.mail_to:
+        channels.append(lambda text: send_mail(recipients, text))
     channels += [lambda text, url=url: send_to_chat(url, text) for url in settings.notify]
     errors = []
     for channel in channels:
@@ -45,6 +50,11 @@ def notify(settings: ScheduleData, message: str) -> list[str]:
     return errors
 
 
+def find_sendmail() -> str | None:
+    """Return the path of this machine's `sendmail`, if it has one."""
+    return shutil.which("sendmail") or shutil.which(_SENDMAIL)
+
+
 def send_mail(recipients: Sequence[str], text: str) -> None:
     """Send a mail with this machine's `sendmail`, which every mail server provides. Raise NornirStackError if it fails."""
     mail = EmailMessage()
@@ -52,13 +62,11 @@ def send_mail(recipients: Sequence[str], text: str) -> None:
     mail["Subject"] = text.partition("\n")[0]
     mail["Auto-Submitted"] = "auto-generated"  # RFC 3834: no vacation replies
     mail.set_content(text)
-    program = shutil.which("sendmail") or _SENDMAIL
+    program = find_sendmail() or _SENDMAIL
     try:
         subprocess.run([program, "-t", "-i"], input=mail.as_bytes(), capture_output=True, check=True, timeout=_SECONDS)
     except FileNotFoundError:
-        raise NornirStackError(
-            "schedule.mail_to: this machine has no sendmail. Install a mail server, or use schedule.notify with mailtos://."
-        ) from None
+        raise NornirStackError(NO_SENDMAIL) from None
     except subprocess.CalledProcessError as error:
         reason = error.stderr.decode(errors="replace").strip()
         raise NornirStackError(f"schedule.mail_to: sendmail failed: {redact(reason)}") from None
@@ -76,10 +84,7 @@ def send_to_chat(url: Secret, text: str) -> None:
     try:
         import apprise  # noqa: PLC0415  optional
     except ImportError:
-        raise UsageError(
-            "schedule.notify needs the package apprise. "
-            "Run scripts/install notify, or in your environment: pip install 'nornir-stack[notify]'"
-        ) from None
+        raise UsageError(NO_APPRISE) from None
     title, _, body = text.partition("\n")
     address = url.reveal()
     logging.getLogger("apprise").propagate = False  # it logs wrong URLs with their tokens

@@ -22,6 +22,7 @@ class Problems:
         effect: What the problems mean, the severity first, if the chain says so.
         is_outage: A whole service is down.
         down: The hosts whose service is down.
+        unreachable: The hosts that did not answer at all.
     """
 
     lines: tuple[str, ...] = ()
@@ -29,6 +30,7 @@ class Problems:
     effect: str = ""
     is_outage: bool = False
     down: tuple[str, ...] = ()
+    unreachable: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         redact_fields(self, "lines", "commands", "effect")
@@ -64,7 +66,8 @@ def problems_of(report: Report, commands: Sequence[str]) -> Problems:
     lines = report_lines(report)
     if is_outage and set(report.hosts.values()) - {Status.SKIPPED} == {Status.UNREACHABLE}:
         lines = (_NONE_ANSWERS, *lines)
-    return Problems(lines, tuple(commands), effect, is_outage, report.down)
+    unreachable = tuple(host for host, status in report.hosts.items() if status is Status.UNREACHABLE)
+    return Problems(lines, tuple(commands), effect, is_outage, report.down, unreachable)
 
 
 def report_lines(report: Report) -> tuple[str, ...]:

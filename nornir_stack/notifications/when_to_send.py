@@ -22,6 +22,13 @@ from nornir_stack.reports.report import Report
 # library waited for an answer differs, too: a router or the kernel can report earlier that a host is down.
 _NUMBER = re.compile(r" within \d+ s\b|(?<![\w.:-])\d+(?:[.,:]\d+)?(?:[KMGT]|%)?(?![\w.:-]*\w)")
 _WORD = re.compile(r"\w[\w.-]*\w|\w")  # such as a host name
+# What other jobs say about a host that is down, and the headline of the health check. Anything else may be the cause.
+_IS_DOWN = re.compile(
+    r"\b(no answer|(does|did) not answer|not reachable|(is|be) down)\b"
+    r"|\.service (The unit failed|The service starts at boot|Crash loop)"
+    r"|^Severe problems on ",
+    re.IGNORECASE,
+)
 
 
 def report_problems(nr: Nornir, job: str, found: Report | Iterable[str], *, commands: Sequence[str] = ()) -> int:
@@ -114,12 +121,21 @@ def has_new_problems(job: str, parts: Mapping[str, Problems]) -> bool:
 
 
 def only_repeats(before: Incident | None, now: Problems, reported: Collection[Problems]) -> bool:
-    """Return whether there are new problems, and each repeats a line of `reported`, or names a host that is down there."""
+    """Return whether there are new problems, and each repeats a line of `reported`, or what it says about a host that is down."""
     known = {_identity(line) for line in before.lines} if before else set()
     new = [line for line in now.lines if _identity(line) not in known]
-    down = {host for problems in reported for host in problems.down}
+    down = {host for problems in reported for host in (*problems.down, *problems.unreachable)}
     lines = tuple(_identity(line) for problems in reported for line in problems.lines)
-    return bool(new) and all(down.intersection(_WORD.findall(line)) or _identity(line).endswith(lines) for line in new)
+
+    def is_repeat(line: str) -> bool:
+        if _identity(line).endswith(lines):
+            return True
+        named = down.intersection(_WORD.findall(line))
+        if named.intersection(now.unreachable):  # this job has learned nothing else about that host
+            return True
+        return bool(named and _IS_DOWN.search(line))
+
+    return bool(new) and all(map(is_repeat, new))
 
 
 def add_to_outage(job: str, parts: Sequence[str]) -> None:

@@ -71,8 +71,8 @@ class Archive:
 
     Attributes:
         paths: Files and folders of the host. /etc includes Keystone's keys, Swift's rings and their builder files.
-        storage_host: The host of the inventory that stores the archives. By default this is the host itself. That protects from
-            mistakes, but not from the loss of the host.
+        storage_host: The host of the inventory that stores the archives. `schedule install` needs it. Without it, each host
+            keeps its own.
         folder: The folder on the storage host.
         keep: The number of archives to keep.
         days: `maintenance.check_health` reports a newest archive that is older than this.

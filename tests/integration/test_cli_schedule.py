@@ -63,6 +63,7 @@ def lab(boot: Callable[..., Lab]) -> Lab:
     inventory = root / "srv/site/inventory"
     inventory.mkdir(parents=True)
     (inventory / "hosts.yaml").write_text(f"{HOST}: {{data: {{connection: local}}}}\n")
+    (inventory / "defaults.yaml").write_text("data: {schedule: {mail_to: []}}\n")
     return lab
 
 

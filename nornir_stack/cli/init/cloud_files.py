@@ -146,7 +146,7 @@ def print_next_steps(folder: Path, machine: CloudMachine) -> None:
         "  edit inventory/hosts.yaml      # the cloud's DNS name under `public`, and a spare disk under `ceph`",
         "  nornir-stack inventory check",
         "  nornir-stack run site.deploy_cloud",
-        "  nornir-stack schedule install  # nightly backups, and checks",
+        "  nornir-stack schedule install  # nightly backups, and checks. Set `schedule` in defaults.yaml first",
     ]
     if machine.guessed:
         lines += ["", "Before that, correct the lines of inventory/ that are marked as guessed."]

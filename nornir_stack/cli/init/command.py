@@ -48,7 +48,7 @@ Next steps:
   nornir-stack inventory check                 # after each change of the inventory
   ./status.py                                  # do all hosts answer?
   nornir-stack check {chain:<25} # what would change, or is wrong?
-  sudo $(command -v nornir-stack) schedule install   # checks and backups. Name a backup_host first
+  sudo $(command -v nornir-stack) schedule install   # checks and backups. Set `schedule` in defaults.yaml first
   nornir-stack list                            # what else can you run?"""
 
 

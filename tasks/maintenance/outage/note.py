@@ -11,7 +11,7 @@ from pathlib import Path
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, join_words
-from nornir_stack.inventory import environment_secrets
+from nornir_stack.inventory import KEY_ADVICE, environment_secrets, logged_in_hosts, try_unattended_logins
 from nornir_stack.stored_formats import StoredFormat
 
 NOTE_FILE = "/var/lib/nornir-stack/outage.json"
@@ -100,7 +100,7 @@ def resume_at_boot(task: Task) -> None:
     """Let this machine run maintenance.resume at its next boot: with this installation and inventory, as this user.
 
     Raises:
-        RefusedError: No command line can open this inventory, or read its secrets.
+        RefusedError: No command line can open this inventory, read its secrets, or log in to its hosts.
     """
     node = Node(task)
     inventory = task.nornir.config.inventory.options.get("path")
@@ -115,9 +115,16 @@ def resume_at_boot(task: Task) -> None:
             f"{node.name} continues after its reboot without your environment, so it cannot read {join_words(references)}."
             " Use file:PATH or cmd:COMMAND for these secrets, or run maintenance.patch on another machine."
         )
-    words = [program, "run", "maintenance.resume", "--inventory", str(Path(inventory).absolute()), "--wait", "1800"]
+    path, user = Path(inventory).absolute(), getpass.getuser()
+    trial = try_unattended_logins(path, logged_in_hosts(task.nornir.inventory), user=user, folder=Path.cwd())
+    if trial.refused:
+        raise RefusedError(
+            f"{node.name} continues after its reboot without an SSH agent, and then {trial.describe_refusals()}"
+            f" {KEY_ADVICE} Or run maintenance.patch on another machine."
+        )
+    words = [program, "run", "maintenance.resume", "--inventory", str(path), "--wait", "1800"]
     command = shlex.join(words).replace("$", "$$")
-    text = _UNIT_TEXT.format(user=getpass.getuser(), folder=Path.cwd(), command=command)
+    text = _UNIT_TEXT.format(user=user, folder=Path.cwd(), command=command)
     node.write_file(UNIT_FILE, text.replace("%", "%%"))  # systemd.unit(5), specifiers
     node.change("systemctl", "enable", "--", UNIT, idempotent=True)
 

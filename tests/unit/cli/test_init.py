@@ -106,7 +106,7 @@ def test_a_copied_schedule_gets_no_timers(
     monkeypatch.setattr(schedule, "CRONTABS", folder / "cron.d")
     monkeypatch.setattr(schedule, "_BOOTED", folder)
     with (folder / "inventory/defaults.yaml").open("a") as defaults:
-        defaults.write("  schedule: {backup_host: db3}\n")
+        defaults.write("  schedule: {backup_host: db3, mail_to: []}\n")
     assert main(["schedule", "install", "--dry-run", "-i", str(folder / "inventory")]) == 0
     assert capsys.readouterr().out.splitlines().count("There is nothing to change.") == 1
 
@@ -123,7 +123,7 @@ def test_a_second_run_changes_nothing(folder: Path, capsys: pytest.CaptureFixtur
 def test_an_outage_is_one_message_of_all_jobs(folder, tmp_path, monkeypatch, capsys):
     """The job `health` is the first that meets the outage. Nothing listens on port 1."""
     defaults = folder / "inventory" / "defaults.yaml"
-    defaults.write_text(defaults.read_text().replace("  connection: local\n", ""))
+    defaults.write_text(defaults.read_text().replace("  connection: local\n", "  schedule: {backup_host: lb1}\n"))
     (tmp_path / ".ssh").mkdir()
     (tmp_path / ".ssh/config").write_text("Hostname 127.0.0.1\nPort 1\n")
     monkeypatch.setenv("HOME", str(tmp_path))

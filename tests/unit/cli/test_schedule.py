@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import asyncssh
 import pytest
 
 from nornir_stack.cli import schedule
@@ -18,11 +20,14 @@ from nornir_stack.inventory.schedule_settings import ScheduleData
 from nornir_stack.notifications.problems import Problems
 from nornir_stack.reports.report import Report
 from nornir_stack.results.status import Status
+from nornir_stack.scheduler import requirements
 from nornir_stack.scheduler.jobs import JOBS, Job, Step, backup_place_problems, fitting_jobs
 from nornir_stack.scheduler.systemd_and_cron import Schedule, crontab_files, plan_files, systemd_files
 from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
+from nornir_stack.testing.ssh_server import USER, serving
 from tests.unit.fleets import fleet
 from tests.unit.script_shell import Shell
+from tests.unit.shells import until
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -30,6 +35,7 @@ if TYPE_CHECKING:
 
 
 SITE = Schedule(Path("/srv/cloud/inventory"), "ops", "/opt/nornir-stack/bin/nornir-stack")
+LOCAL = "data: {connection: local, schedule: {mail_to: []}}\n"
 ODD = Schedule(Path("/srv/my 100% $cloud/inventory"), "ops", "/usr/bin/true")
 
 
@@ -202,6 +208,7 @@ def crontabs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(schedule, "_BOOTED", tmp_path / "no systemd")
     (tmp_path / "cron").touch(0o755)
     monkeypatch.setattr(schedule, "_CRON_PATH", str(tmp_path))
+    (tmp_path / "inventory/defaults.yaml").write_text(LOCAL)
     return folder
 
 
@@ -233,6 +240,7 @@ def test_jobs_follow_a_link_to_the_release(crontabs: Path, tmp_path: Path, capsy
     release, current = tmp_path / "41" / "inventory", tmp_path / "current" / "inventory"
     release.mkdir(parents=True)
     (release / "hosts.yaml").write_text("web1: {hostname: 10.0.0.1}\n")
+    (release / "defaults.yaml").write_text(LOCAL)
     current.parent.symlink_to("41")
     for path in (release, current):
         assert main(["schedule", "install", "--inventory", str(path)]) == 0
@@ -263,16 +271,77 @@ def test_no_job_with_a_secret_of_the_environment(crontabs, tmp_path, monkeypatch
     assert main(["schedule", "remove", "-i", str(tmp_path / "site")]) == 0
 
 
-@pytest.mark.usefixtures("crontabs")
-@pytest.mark.parametrize(("settings", "warns"), [("{}", True), ("{mail_to: [ops@example.org]}", False)])
-def test_timers_without_a_recipient(settings, warns, tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(schedule, "_BOOTED", tmp_path)
-    monkeypatch.setattr(schedule, "UNITS", tmp_path)
-    (tmp_path / "site").mkdir()
-    (tmp_path / "site/hosts.yaml").write_text("web1: {hostname: 10.0.0.1}\n")
-    (tmp_path / "site/defaults.yaml").write_text(f"data: {{schedule: {settings}}}\n")
-    assert main(["schedule", "install", "--dry-run", "-i", str(tmp_path / "site")]) == 3
-    assert ("reach only the journal" in capsys.readouterr().out) is warns
+@pytest.mark.parametrize(
+    ("settings", "has_programs", "refusal"),
+    [
+        ("{}", True, "set 'mail_to: []'"),
+        ("{ping: {health: !secret 'file:ping'}}", True, "set 'mail_to: []'"),
+        ("{mail_to: []}", False, ""),
+        ("{mail_to: [ops@example.org]}", True, ""),
+        ("{mail_to: [ops@example.org]}", False, "Install a mail server"),
+        ("{notify: [!secret 'file:chat']}", True, ""),
+        ("{notify: [!secret 'file:chat']}", False, "scripts/install notify"),
+    ],
+)
+def test_messages_need_a_receiver(settings, has_programs, refusal, *, crontabs, monkeypatch, capsys):
+    monkeypatch.setattr(requirements, "find_sendmail", lambda: has_programs)
+    monkeypatch.setattr(requirements, "find_spec", lambda _: has_programs)
+    (crontabs.parent / "inventory/defaults.yaml").write_text(f"data: {{connection: local, schedule: {settings}}}\n")
+    assert main(["schedule", "install"]) == (2 if refusal else 0)
+    assert refusal in capsys.readouterr().err
+    assert any(crontabs.iterdir()) != bool(refusal)
+
+
+@pytest.mark.parametrize(
+    ("for_all", "own", "is_refused"),
+    [
+        ("{keep: 3}", "{}", True),
+        ("{}", "{}", True),
+        ("{keep: 3}", "null", False),
+        ("{keep: 3}", "{storage_host: web1}", False),
+        ("{storage_host: web1}", "{keep: 3}", False),
+    ],
+)
+def test_archives_need_a_place(for_all, own, is_refused, crontabs, capsys):
+    """A host keeps its own archives only if the operator names it."""
+    folder = crontabs.parent / "inventory"
+    (folder / "defaults.yaml").write_text(LOCAL.replace("{", f"{{maintenance: {{archive: {for_all}}}, ", 1))
+    (folder / "hosts.yaml").write_text(f"web1: {{data: {{maintenance: {{archive: {own}}}}}}}\n")
+    assert main(["schedule", "install"]) == (2 if is_refused else 0)
+    assert ("maintenance.archive.storage_host" in capsys.readouterr().err) == is_refused
+
+
+@pytest.mark.heavy
+def test_no_job_whose_login_needs_an_agent(crontabs, tmp_path, monkeypatch, capsys):
+    """The operator logs in with a real agent, by the environment or by ssh_config. A key without a passphrase is accepted."""
+    (tmp_path / "inventory/defaults.yaml").write_text("data: {schedule: {mail_to: []}}\n")
+    agent, locked, config = tmp_path / "agent", tmp_path / "locked", tmp_path / "ssh_config"
+    config.write_text(f"IdentityAgent {agent}\nIdentityFile {locked}\n")
+    monkeypatch.setenv("SSH_AUTH_SOCK", str(agent))
+    monkeypatch.delenv("SUDO_USER", raising=False)
+
+    def install(**extras: object) -> int:
+        options = {"ssh": {"extras": server.extras(**extras)}}
+        host = {"hostname": "127.0.0.1", "port": server.port, "username": USER, "connection_options": options}
+        (tmp_path / "inventory/hosts.yaml").write_text(json.dumps({"web1": host}))
+        assert main(["exec", "true"]) == 0
+        return main(["schedule", "install"])
+
+    with serving(tmp_path) as server, subprocess.Popen(["ssh-agent", "-D", "-a", agent], stdout=subprocess.PIPE) as process:
+        try:
+            until(agent.exists)
+            asyncssh.read_private_key(server.client_key).write_private_key(locked, "pkcs8-pem", passphrase="long words")
+            Path(server.client_key).chmod(0o600)
+            subprocess.run(["ssh-add", "-q", server.client_key], check=True)
+            for extras in ({"client_keys": [str(locked)]}, {"client_keys": None, "config": [str(config)]}):
+                assert install(**extras) == 2
+                assert "without an SSH agent, and then the login to web1 fails" in capsys.readouterr().err
+            assert not list(crontabs.iterdir())
+            assert install() == 0
+        finally:
+            process.terminate()
+    assert main(["schedule", "install"]) == 0
+    assert "does not reach web1" in capsys.readouterr().out
 
 
 def test_a_machine_without_cron(crontabs: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -396,10 +465,11 @@ def test_the_failed_unit_of_a_job_is_no_problem_of_its_host(tmp_path) -> None:
 def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Another job that fails meanwhile is named at the end. If it still fails afterwards, it has its own message."""
+    """Another job that only repeats it is named at the end. If it still fails afterwards, it has its own message."""
     state = tmp_path / "service"
     status = Step("check", "tests.unit.made_up:status", (f"file={state}",))
-    steps = {"status": status, "backup": Step("run", FORM, ("bad=db1",))}
+    (tmp_path / "backup").write_text("No answer from db1.")
+    steps = {"status": status, "backup": Step("run", status.chain, (f"file={tmp_path / 'backup'}",))}
     jobs = tuple(Job(name, "", (step,), "daily", "@daily", 0, 60) for name, step in steps.items())
     monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", jobs)
 
@@ -411,12 +481,12 @@ def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(
     assert message("status", "degraded without db1").startswith("Service degraded. (")
     assert message("backup", "down without db1").startswith("Service down. (")
     assert message("status", "down without db1 and db2") == ""
-    assert message("backup", "down") == ""
+    assert message("backup", "down without db1") == ""
     over = message("status", "")
     assert over.startswith("Outage over after ")
-    assert f"failed meanwhile, and not repeated yet: {FORM}" in over
+    assert f"failed meanwhile, and not repeated yet: {status.chain}" in over
     assert message("status", "") == ""
-    assert "db1 holds the data of another cluster" in message("backup", "")
+    assert "No answer from db1." in message("backup", "")
 
 
 @pytest.mark.parametrize(
@@ -426,8 +496,10 @@ def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(
         ("check", "warning lb1 The disk is 72 % full.", 1),
         ("check", "db1: no answer.\ndb10: full disk.", 2),
         ("run", "db1: no answer.", 2),
+        ("check", "Severe problems on db1.\nsevere db1 mariadb.service The unit failed (signal) on Monday.", 1),
+        ("check", "Severe problems on db1.\nsevere db1 /var The disk has no space left.", 2),
     ],
-    ids=["the same member", "the same sentence", "also another host", "work that was not done"],
+    ids=["the same member", "the same sentence", "also another host", "work that was not done", "its unit", "its disk"],
 )
 def test_a_lost_member_has_one_message(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str], case: tuple[str, str, int]
@@ -444,6 +516,19 @@ def test_a_lost_member_has_one_message(
     printed = capsys.readouterr().out
     assert printed.startswith("Service degraded. (")
     assert printed.count("problem since") == messages
+
+
+@pytest.mark.parametrize("problem", ["severe db1 /var The disk is full.", "severe web1 /var The disk is full."])
+def test_an_outage_does_not_hide_its_cause(problem, monkeypatch, tmp_path, capsys):
+    jobs = []
+    for name, text in (("status", "down without db1"), ("health", f"No answer from db1.\n{problem}")):
+        (tmp_path / name).write_text(text)
+        step = Step("check", "tests.unit.made_up:status", (f"file={tmp_path / name}",))
+        jobs.append(Job(name, "", (step,), "daily", "@daily", 0, 60))
+    monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", tuple(jobs))
+    for job in ("status", "health", "health"):
+        main(["schedule", "run", job])
+    assert capsys.readouterr().out.count(problem) == 1
 
 
 @pytest.mark.parametrize(

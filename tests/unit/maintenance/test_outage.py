@@ -14,6 +14,7 @@ import pytest
 
 from nornir_stack import Cluster, Node, OpenStackClient, Secret, Status, bind, hosts
 from nornir_stack.errors import ConnectError
+from nornir_stack.inventory.unattended_logins import LoginTrial
 from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
@@ -102,6 +103,7 @@ class Machine:
         monkeypatch.setattr(OpenStackClient, "_connect", lambda *_: connection)
         monkeypatch.setattr(note, "find_program", lambda: "/opt/100%/nornir-stack")
         self.site.nr.config.inventory.plugin = "of the test"  # a real one would load that path
+        monkeypatch.setattr(note, "try_unattended_logins", lambda *_, **__: LoginTrial())
         self.site.nr.config.inventory.options = {"path": "/srv/my cloud"}
         stand_in(monkeypatch, list_compute_nodes, self._list)
         stand_in(monkeypatch, cluster_state, lambda task: Node(task).result(self.ceph))
@@ -303,6 +305,13 @@ def test_nothing_stops_if_the_unit_could_not_read_a_secret(scripted: Script, mon
     machine = Machine(scripted, monkeypatch, local="hv1")
     machine.site.nr.inventory.defaults.data["token"] = Secret("env:TOKEN")
     assert "cannot read env:TOKEN" in machine.site.refusal(patch(reboot=True))
+
+
+def test_nothing_stops_if_the_unit_could_not_log_in(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The trial covers the hosts to which the run has logged in by SSH."""
+    machine = Machine(scripted, monkeypatch, local="hv1")
+    monkeypatch.setattr(note, "try_unattended_logins", lambda _, hosts, **__: LoginTrial(dict.fromkeys(hosts, "no key")))
+    assert "without an SSH agent, and then the login to ctl, " in machine.site.refusal(patch(reboot=True))
 
 
 @pytest.mark.parametrize("guest", ["ctl", "web"])

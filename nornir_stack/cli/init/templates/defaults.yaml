@@ -33,6 +33,6 @@ data:
 
   # `nornir-stack schedule install` checks and backs up all hosts regularly.
   #schedule:
-  #  mail_to: [ops@example.net]
+  #  mail_to: [ops@example.net] # it needs this or `notify`. With [], messages reach only the journal
   #  notify: [!secret file:~/.config/cloud/chat] # a URL of Slack, Teams, Matrix or a mail server
   #  backup_host: store1 # stores the backups of the database. `schedule install` needs it, or a bucket
