@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import CommandError, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, write_own_file
+from nornir_stack import CommandError, Node, RefusedError, Result, Run, StoppedError, Survey, bind, chain, hosts, write_own_file
 from nornir_stack.inventory import addresses_of
 from nornir_stack.tasks.galera.door import is_copy_bucket, plan_embedded_backup
 from nornir_stack.tasks.openstack.door import (
@@ -30,7 +30,7 @@ from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_f
 from nornir_stack.tasks.site.backups.host_state import HostState, host_state
 from nornir_stack.tasks.site.backups.keyless import save_keyless_hosts
 from nornir_stack.tasks.site.backups.seals import Place, Seal
-from nornir_stack.tasks.site.backups.space import require_space
+from nornir_stack.tasks.site.backups.space import check_reserve, require_space
 from nornir_stack.tasks.site.backups.store import (
     KEYLESS_HOSTS,
     SAVED_HOSTS,
@@ -165,6 +165,10 @@ def _save_cloud(
         save_keyless_hosts(run, running, identity, manager=store.manager)
         run.stage("send databases", [bind(save_databases, identity=identity)], hosts(plan.member))
         run.stage("disks", [bind(save_disks, disks=disks, identity=identity)], manager)
+    except StoppedError:
+        if store.host:
+            run.stage("reserve", [check_reserve], hosts(store.host), always=True)
+        raise
     finally:
         run.stage("remove snapshots", [remove_snapshots], manager, always=True)
         run.stage("clean up", [remove_work_folder], running, always=True)

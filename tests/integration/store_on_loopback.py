@@ -6,6 +6,7 @@ This machine plays all hosts. Random bytes take the place of the databases, and 
 import json
 import os
 import re
+import shutil
 import subprocess
 import time
 from contextlib import closing
@@ -32,7 +33,7 @@ from nornir_stack.tasks.site.backups.catalog import DATABASES, Manifest
 from nornir_stack.tasks.site.backups.disks import remove_snapshots, snapshot_disks
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, OLD_SYSTEM, fetch_databases, remove_work_folder, save_files
 from nornir_stack.tasks.site.backups.keyless import restore_keyless_hosts
-from nornir_stack.tasks.site.backups.store import SSH_CONFIG
+from nornir_stack.tasks.site.backups.store import MEASURE_SPACE, SSH_CONFIG
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
 from nornir_stack.tasks.storage.door import LABEL_TIME, BackupBucket, keep_versions
 from nornir_stack.tasks.system.software.packages import packages
@@ -196,6 +197,31 @@ def test_hosts_can_only_add(cloud):
     assert shell(f"ssh -F {SSH_CONFIG} store cat /etc/passwd", check=False).stdout == ""
     assert stored_files() == before
     assert well(cloud.run(site.list_backups())).changed == ()
+
+
+def test_a_backup_stops_at_the_reserve(cloud):
+    """600 MiB of new data meet 50 MiB above the reserve. The earlier backup stays whole, and can be restored."""
+    shell("mount -t tmpfs -o size=2100M,mode=755 none /var/backups")
+    try:
+        well(cloud.back_up(2))
+        write = f'timeout -s INT 30 restic --no-cache -o "rclone.program=ssh -F {SSH_CONFIG} store" backup --stdin'
+        login = {"RESTIC_REPOSITORY": "rclone:1", "RESTIC_PASSWORD": cloud.password()}
+        assert "file too large" in shell(f"head -c 600M /dev/urandom | {write}", check=False, **login).stderr
+        assert shutil.disk_usage(STORE).free > 1800 << 20
+        well(cloud.run(site.verify_backups()))
+        assert cloud.restore() == cloud.label(2)
+    finally:
+        shell("umount --lazy /var/backups")
+
+
+def test_the_reserve_is_larger_next_to_ceph(cloud):
+    measure = MEASURE_SPACE + 'cd /var/lib; measure_space; echo "$reserve"'
+    shell("mount -t tmpfs -o size=100G none /var/lib")
+    try:
+        reserves = [int(shell(script).stdout) for script in (measure, f"mkdir /var/lib/ceph\n{measure}")]
+    finally:
+        shell("umount /var/lib")
+    assert reserves == [2 << 30, 10 << 30]
 
 
 def test_added_snapshots_neither_replace_backups_nor_let_them_expire(cloud):

@@ -1,18 +1,32 @@
-"""Keep a backup from filling the disk of its store. The control VM and Ceph may have their files on the same one."""
+"""Keep a backup from filling the disk of its store. The control VM and Ceph may have their files on the same one.
+
+A check in advance cannot know how much has changed on the other disks and in Swift. So the server of the store watches the reserve too.
+"""
 
 import json
 from collections import Counter
 from collections.abc import Collection
+from dataclasses import dataclass
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result, Run, format_size
+from nornir_stack import Node, RefusedError, Result, Run, format_size, sh
 from nornir_stack.tasks.openstack.door import CLOUD_POOLS
 from nornir_stack.tasks.site.backups.catalog import StoreContents
-from nornir_stack.tasks.site.backups.store import Store, get_store, present_repository, read_from, store_contents
+from nornir_stack.tasks.site.backups.store import MEASURE_SPACE, Store, get_store, present_repository, read_from, store_contents
 
-_RESERVE = 2 << 30  # bytes, for what has changed on the disks that the store knows, and for the host itself
+_READ_SPACE = MEASURE_SPACE + 'cd -- "$1" && measure_space && echo "$free $reserve"'
+_REMEDY = "Make room there, or change 'site_backup' in the inventory: another place, fewer 'projects', or fewer 'keep_days'."
+_UNFINISHED = 256 << 20  # bytes of the files that the server was writing, and has removed again
 _MEASURE_SECONDS = 900.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class Space:
+    """The free bytes of a file system, and how many of them no backup may take."""
+
+    free: int
+    reserve: int
 
 
 def require_space(run: Run, store: Store, disks: Collection[str]) -> None:
@@ -24,18 +38,15 @@ def require_space(run: Run, store: Store, disks: Collection[str]) -> None:
     saved = {disk for backup in present for disk in backup.disks}
     sizes = read_from(run, store.manager, disk_sizes, name="sizes")
     new = sum(sizes.get(disk, 0) for disk in disks if disk not in saved)
-    run.refuse(space_blockers(store, free=read_from(run, store.host, free_space, name="free space"), new=new))
+    run.refuse(space_blockers(store, space=read_from(run, store.host, free_space, name="free space"), new=new))
 
 
-def space_blockers(store: Store, *, free: int, new: int) -> list[str]:
+def space_blockers(store: Store, *, space: Space, new: int) -> list[str]:
     """Compare the free bytes of the store with the used bytes of the disks that it does not have yet."""
-    if free >= new + _RESERVE:
+    if space.free >= new + space.reserve:
         return []
-    blocker = (
-        f"{store} has {format_size(free)} free. New disks need up to {format_size(new)}, and {format_size(_RESERVE)} must stay free."
-        " Make room there, or change 'site_backup' in the inventory: another place, fewer 'projects', or fewer 'keep_days'."
-    )
-    return [blocker]
+    need = f"New disks need up to {format_size(new)}, and {format_size(space.reserve)} must stay free."
+    return [f"{store} has {format_size(space.free)} free. {need} {_REMEDY}"]
 
 
 def disk_sizes(task: Task) -> Result[dict[str, int]]:
@@ -49,8 +60,20 @@ def disk_sizes(task: Task) -> Result[dict[str, int]]:
     return node.result(dict(sizes))
 
 
-def free_space(task: Task) -> Result[int]:
-    """Show the free bytes in the folder of the store."""
+def free_space(task: Task) -> Result[Space]:
+    """Show the space in the folder of the store."""
     node = Node(task)
-    output = node.read("df", "--block-size=1", "--output=avail", "--", get_store(task.nornir.inventory).folder)
-    return node.result(int(output.lines[-1]))
+    folder = get_store(task.nornir.inventory).folder
+    free, reserve = node.read(sh(_READ_SPACE, folder, label="measure the space of the store")).text.split()
+    return node.result(Space(free=int(free), reserve=int(reserve)))
+
+
+def check_reserve(task: Task) -> None:
+    """Say why a backup has failed, if the store has stopped it. restic reports only an error of the server.
+
+    Raises:
+        RefusedError: Hardly more than the reserve is free.
+    """
+    store, space = get_store(task.nornir.inventory), free_space(task).value
+    if space.free < space.reserve + _UNFINISHED:
+        raise RefusedError(f"{store} has stopped taking data, because {format_size(space.reserve)} must stay free. {_REMEDY}")

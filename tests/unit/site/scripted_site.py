@@ -132,7 +132,7 @@ class SavedCloud:
             host.answer("find the snapshots of a backup")
             host.answer("find them in the trash")
             host.answer("rbd du", json.dumps({"images": [{"name": "volume-v1", "used_size": 3 << 30}] * 2}))
-            host.answer("df --block-size", f"Avail\n{9 << 30}\n")
+            host.answer("measure the space of the store", f"{9 << 30} {2 << 30}\n")
 
     def describe_pool(self, command: Command) -> str:
         prefix = f"{command.argv[-1]}/"

@@ -154,6 +154,18 @@ def test_a_failed_part_leaves_no_backup_and_no_snapshot(new_cloud: NewCloud) -> 
     assert LAST_BACKUP not in cloud.site["control1"].files
 
 
+def test_a_backup_that_reaches_the_reserve_says_so(new_cloud: NewCloud) -> None:
+    cloud = new_cloud()
+    machine = cloud.site["host1"]
+
+    def fail(_: Command) -> Reply:
+        machine.answer("measure the space of the store", f"{2080 << 20} {2 << 30}\n")
+        return Reply(exit_code=1, err="unexpected HTTP response (500)")
+
+    machine.answer("save the volume data", fail)
+    assert "has stopped taking data, because 2G must stay free" in reasons(cloud.site.run(site.backup()))
+
+
 def test_parts_that_did_not_arrive_get_no_manifest(new_cloud: NewCloud) -> None:
     cloud = new_cloud()
     for name in ("host1", "control1"):
@@ -218,7 +230,7 @@ def test_a_backup_does_not_fill_its_disk(new_cloud: NewCloud, is_saved: bool, gi
     """The volume and its snapshot have 6 GiB."""
     cloud = new_cloud()
     cloud.stored = cloud.stored if is_saved else []
-    cloud.site["host1"].answer("df --block-size", f"Avail\n{gibibytes << 30}\n")
+    cloud.site["host1"].answer("measure the space of the store", f"{gibibytes << 30} {2 << 30}\n")
     report = cloud.site.run(site.backup())
     assert ("2G must stay free" not in reasons(report), bool(cloud.changes("take a snapshot"))) == (fits, fits)
 
