@@ -55,8 +55,8 @@ def restore_database(
     """Restore one database or table into a new database, next to the present one.
 
     The cluster continues to serve. A member without writes restores the backup to a private server, and copies the tables and views
-    from there, with their triggers and foreign keys, but without routines and events. A second run changes nothing. Delete the new
-    database when you do not need it any longer.
+    from there, with their triggers and foreign keys. A whole database also gets its routines, and its events disabled. A second run
+    changes nothing. Delete the new database when you do not need it any longer.
 
     Args:
         database: Name of the database in the backup.
@@ -98,7 +98,8 @@ def restore_database(
         [f"Restore {source} from {describe_recovery(plan.recovery)}, into the new database {target}, by {plan.member}."]
     )
     reached = _copy_and_clean_up(run, plan, copy, folder=folder)
-    run.conclude(f"The new database {target} has {source} from the backup {plan.label}, up to the transaction {reached}.")
+    result = f"The new database {target} has {source} from the backup {plan.label}, up to the transaction {reached}."
+    run.conclude(result if table else f"{result} The copy includes routines and events, and its events are disabled.")
 
 
 def _describe_until(end: Target) -> str:
@@ -166,7 +167,7 @@ def copy_tables(
 
 
 def read_warnings(task: Task) -> Result[tuple[str, ...]]:
-    """Return a sentence for each view or table that the copy does not have on all members."""
+    """Return a sentence for each routine, event, view or table that the copy does not have on all members."""
     node = Node(task)
     text = read_text(node, f"{staging_folder(node)}/warnings.txt")
     return node.result(tuple(text.splitlines()))

@@ -55,7 +55,41 @@ END
         cluster --max-allowed-packet=1G "$target" 2>"$run/load.log" &&
         [ ! -e "$run/failed" ]
 }
-# A view fails if it uses a function of the database, or a table that was dropped. The tables are useful without it.
+# The tables are useful without a routine or an event, so one that the cluster does not accept only gets a warning. The private server
+# disables the events first, so that none ever runs in the copy. The cluster would drop one whose time has passed, unless it is preserved.
+load_programs() {
+    [ -z "$table" ] || return 0
+    private --default-character-set=utf8mb4 -N -B >programs 2>"$run/dump.log" <<END || return
+SET sql_mode = '';
+UPDATE mysql.event SET status = 'DISABLED', on_completion = IF(IFNULL(execute_at, ends) < UTC_TIMESTAMP(), 'PRESERVE', on_completion)
+WHERE db = '$database';
+SELECT kind, CONCAT('\`', REPLACE(name, '\`', '\`\`'), '\`'), settings FROM (
+    SELECT LOWER(routine_type) AS kind, routine_name AS name,
+        CONCAT('sql_mode = ', QUOTE(sql_mode), ', collation_connection = ', collation_connection) AS settings
+    FROM information_schema.routines WHERE routine_schema = '$database'
+    UNION ALL
+    SELECT 'event', event_name,
+        CONCAT('sql_mode = ', QUOTE(sql_mode), ', collation_connection = ', collation_connection, ', time_zone = ', QUOTE(time_zone))
+    FROM information_schema.events WHERE event_schema = '$database'
+) AS programs ORDER BY kind, name;
+END
+    while IFS=$(printf '\t') read -r kind name settings; do
+        load_program 2>error </dev/null || printf 'The %s %s was not copied: %s\n' "$kind" "$name" "$(grep -m 1 '^ERROR' error)"
+    done <programs
+}
+# The statement of SHOW CREATE does not name the database.
+load_program() {
+    if [ "$kind" = event ]; then column=4; else column=3; fi
+    original=$(private --default-character-set=utf8mb4 -N -B -e "SHOW CREATE $kind $(printf %b "$name")" "$database") || return
+    printf 'SET %b;\nDELIMITER ;;end;;\n%b\n;;end;;\n' "$settings" "$(printf '%s\n' "$original" | cut -f "$column")" |
+        cluster --default-character-set=utf8mb4 --comments "$target"
+}
+# Parameters and variables of routines get the collation of their database.
+create_database() {
+    collation=$(private -N -B -e 'SELECT @@collation_database' "$database" 2>"$run/dump.log") &&
+        sql "CREATE DATABASE \`$target\` COLLATE $collation COMMENT 'unfinished restore'"
+}
+# A view fails if it uses a function or a table that was dropped. The tables are useful without it.
 # The definer of a view has no rights in the new database, so the copy runs with those of its reader.
 load_views() {
     set --
@@ -64,7 +98,7 @@ load_views() {
     mariadb-dump --user=root --socket="$socket" --force --skip-lock-tables -- "$database" "$@" 2>/dev/null |
         sed 's|^\(/\*!50013 DEFINER=.* SQL SECURITY \)DEFINER \*/$|\1INVOKER */|' | cluster --force "$target" 2>/dev/null
     mariadb --user=root --default-character-set=utf8mb4 -N -B --raw -e 'SHOW TABLES' "$target" >copied 2>>"$run/sql.log" || return
-    grep -vxF -f copied views | sed 's/.*/The view & was not copied. It may use a stored function, or a table that does not exist./'
+    grep -vxF -f copied views | sed 's/.*/The view & was not copied. It may use a function or a table that does not exist./'
 }
 # The original statement of a trigger may name the present database, so the copy gets a new beginning. The body is the original one,
 # because information_schema drops its backslashes. Both come from the client with escapes, which printf reverts.
@@ -93,7 +127,7 @@ warn_of_engines() {
 # An interrupted run left a database with this comment. Any other database of this name stays, and CREATE fails.
 state=$(sql "SELECT schema_comment FROM information_schema.schemata WHERE schema_name = '$target'")
 [ "$state" != 'unfinished restore' ] || sql "DROP DATABASE \`$target\`"
-convert_engines && fits && sql "CREATE DATABASE \`$target\` COMMENT 'unfinished restore'" && load && load_triggers &&
-    { load_views && warn_of_engines; } >warnings.txt &&
+convert_engines && fits && create_database && load && load_triggers &&
+    { load_programs && load_views && warn_of_engines; } >warnings.txt &&
     sql "ALTER DATABASE \`$target\` COMMENT '$comment'" || : >"$run/failed"
 stop_server

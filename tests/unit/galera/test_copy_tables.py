@@ -61,7 +61,7 @@ def copy(
 
 
 @pytest.mark.parametrize(("table", "tables"), [("orders", "orders\n"), ("", "few\nlog\norders\n")])
-def test_only_tables_are_copied(servers: tuple[Server, Server], tmp_path: Path, table: str, tables: str) -> None:
+def test_the_tables_are_copied(servers: tuple[Server, Server], tmp_path: Path, table: str, tables: str) -> None:
     """The copy needs no database with the old name, and does not change one. Each statement is a transaction.
 
     Galera refuses transactions above 2 GiB. A dump of triggers and routines would bring an ALTER DATABASE with the old name.
@@ -72,7 +72,7 @@ def test_only_tables_are_copied(servers: tuple[Server, Server], tmp_path: Path, 
     assert done.returncode == 0, [path.read_text() for path in (tmp_path / "run").glob("*.log")]
     assert ask(servers[1], "SHOW GLOBAL STATUS LIKE 'Com_commit'") == before
     assert ask(servers[1], f"SHOW TABLES FROM {target}; SELECT * FROM {target}.orders") == f"{tables}1\n2\n"  # noqa: S608
-    assert ask(servers[1], f"SHOW PROCEDURE STATUS WHERE Db = '{target}'") == ""
+    assert ("clear" in ask(servers[1], f"SHOW PROCEDURE STATUS WHERE Db = '{target}'")) == (not table)
     assert ask(servers[1], f"SHOW TRIGGERS FROM {target}").startswith("note\tINSERT\torders\t")
 
 
@@ -114,7 +114,7 @@ def test_the_history_of_a_table(servers: tuple[Server, Server], tmp_path: Path, 
 
 
 def test_what_is_not_copied_is_named(servers: tuple[Server, Server], tmp_path: Path) -> None:
-    """A view that needs a function or a dropped table does not stop the copy. Nor does a table that InnoDB does not accept.
+    """A view that needs a dropped table does not stop the copy. Nor does a table that InnoDB does not accept.
 
     Source: https://github.com/frappe/bench/issues/1215
     Source: https://github.com/Cacti/plugin_flowview/pull/263
@@ -128,10 +128,9 @@ def test_what_is_not_copied_is_named(servers: tuple[Server, Server], tmp_path: P
     done = copy(servers, tmp_path, "", "partly")
     ask(servers[0], "USE shop; DROP FUNCTION one; DROP VIEW `a call`, broken; DROP TABLE flows")
     assert done.returncode == 0, [path.read_text() for path in (tmp_path / "run").glob("*.log")]
-    assert ask(servers[1], "SHOW TABLES FROM partly; SELECT * FROM partly.few") == "few\nflows\nlog\norders\n1\n"
+    assert ask(servers[1], "SHOW TABLES FROM partly; SELECT * FROM partly.few") == "a call\nfew\nflows\nlog\norders\n1\n"
     assert sorted(line.partition(".")[0] for line in (tmp_path / "warnings.txt").read_text().splitlines()) == [
         "Galera does not replicate the table flows, because it does not use InnoDB",
-        "The view a call was not copied",
         "The view broken was not copied",
     ]
 
@@ -176,3 +175,30 @@ def test_triggers_and_foreign_keys_work_in_the_copy(servers: tuple[Server, Serve
     assert done.returncode == 0, [path.read_text() for path in (tmp_path / "run").glob("*.log")]
     inserted = "SET NAMES utf8mb4; INSERT IGNORE INTO keyed.items VALUES (2, ''), (3, ''); SELECT text FROM keyed.items"
     assert ask(servers[1], inserted) == "old\n;it's \\\\ ö\n"
+
+
+def test_routines_work_in_the_copy_and_events_are_disabled(servers: tuple[Server, Server], tmp_path: Path) -> None:
+    """They keep their texts, modes and time zones, and the collation of their database. One that the cluster refuses is named."""
+    schema = r"""
+    USE shop; SET NAMES utf8mb4, time_zone = '+02:00';
+    CREATE FUNCTION shop.`a``b`(word TEXT) RETURNS TEXT DETERMINISTIC RETURN CONCAT(word, 'it''s \\ ö');
+    CREATE EVENT shop.wipe ON SCHEDULE EVERY 1 SECOND DO DELETE FROM shop.orders;
+    CREATE EVENT once ON SCHEDULE AT NOW() + INTERVAL 1 DAY DO DELETE FROM orders;
+    UPDATE mysql.event SET execute_at = '2020-01-01' WHERE name = 'once';
+    CREATE PROCEDURE odd() DO 1;
+    UPDATE mysql.proc SET body = 'no statement' WHERE name = 'odd';
+    SET sql_mode = ORACLE;
+    DELIMITER //
+    CREATE PACKAGE pack AS FUNCTION two RETURN INT; END//
+    CREATE PACKAGE BODY pack AS FUNCTION two RETURN INT AS BEGIN RETURN 2; END; END//
+    """
+    ask(servers[0], schema)
+    done = copy(servers, tmp_path, "", "coded")
+    ask(servers[0], "DELETE FROM mysql.event; DELETE FROM mysql.proc WHERE db = 'shop' AND name <> 'clear'")
+    assert done.returncode == 0, [path.read_text() for path in (tmp_path / "run").glob("*.log")]
+    (warning,) = (tmp_path / "warnings.txt").read_text().splitlines()
+    assert warning.startswith("The procedure `odd` was not copied: ERROR ")
+    assert ask(servers[1], "SET NAMES utf8mb4; SELECT coded.`a``b`('表')") == "表it's \\\\ ö\n"
+    assert ask(servers[1], "USE coded; SET sql_mode = ORACLE; SELECT pack.two()") == "2\n"
+    events = ask(servers[1], "SELECT name, status, time_zone FROM mysql.event WHERE db = 'coded' ORDER BY name")
+    assert events == "once\tDISABLED\t+02:00\nwipe\tDISABLED\t+02:00\n"
