@@ -31,7 +31,12 @@ from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
-from nornir_stack.tasks.galera.setup.accounts import list_reset_blockers, reset_passwords, try_reset_passwords
+from nornir_stack.tasks.galera.setup.accounts import (
+    describe_former_accounts,
+    list_reset_blockers,
+    reset_passwords,
+    try_reset_passwords,
+)
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.install import (
     check_secrets,
@@ -222,6 +227,8 @@ def _require_passwords(run: Run, plan: RestorePlan) -> None:
     """Refuse if an old password has stayed. The cluster is already whole and has a backup, and the next run continues."""
     if not run.dry_run:
         run.stage("check passwords", [reset_passwords], hosts(plan.member))
+        locked = run.read(describe_former_accounts, hosts(plan.member), name="former accounts", allow_missing=True)
+        run.warn([*locked.get(plan.member, ()), *locked.missing_problems()])
 
 
 def _protect_cluster(run: Run, plan: RestorePlan, *, folder: str, storage_host: str) -> None:

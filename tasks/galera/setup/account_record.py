@@ -133,6 +133,12 @@ def read_removals(sql: MySqlClient, users: Sequence[User]) -> list[Removal]:
     return found
 
 
+def read_former_accounts(sql: MySqlClient, users: Sequence[User]) -> list[Account]:
+    """List the accounts that were in the inventory, still exist, and are not in `users`."""
+    former = (read_record(sql) or {}).keys() - {(user.name, user.host) for user in users}
+    return sorted(former & _existing_accounts(sql)) if former else []
+
+
 def former_privileges(record: Privileges, declared: Privileges, have: Privileges, single: Privileges) -> Privileges:
     """Return the privileges to revoke: recorded, not declared, and still granted.
 

@@ -27,7 +27,7 @@ from nornir_stack.tasks.galera.member.observe import get_member_settings, read_m
 from nornir_stack.tasks.galera.member.vendors import Accounts
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.settings import User
-from nornir_stack.tasks.galera.setup.account_record import read_removals, record_accounts
+from nornir_stack.tasks.galera.setup.account_record import Account, read_former_accounts, read_removals, record_accounts
 from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blockers, read_grants, sync_grants
 from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, read_table, require_known_format
 from nornir_stack.tasks.galera.setup.password_hashes import native_hash, password_hash
@@ -100,7 +100,8 @@ def list_reset_blockers(task: Task) -> Result[tuple[str, ...]]:
 def reset_passwords(task: Task) -> None:
     """Give root and the declared users that exist only the passwords of the inventory. Their plugins and grants stay.
 
-    Restored data has the passwords of its time, which may have leaked since.
+    Restored data has the passwords of its time, which may have leaked since. It also has the accounts that have left the inventory
+    since, so these are locked.
 
     Raises:
         RefusedError: Some accounts keep their old passwords. All others have the new ones.
@@ -112,6 +113,8 @@ def reset_passwords(task: Task) -> None:
     resets = {f"{user.name}@{user.host}": partial(_reset_password, sql, accounts, user) for user in galera.users}
     if galera.root_password is not None:
         resets = {"root": partial(_sync_root, sql, accounts, galera.root_password), **resets}
+    for account in read_former_accounts(sql, galera.users):
+        resets["@".join(account)] = partial(_lock_account, sql, accounts, account)
     failures = {}
     for label, reset in resets.items():
         try:
@@ -130,6 +133,25 @@ def try_reset_passwords(task: Task) -> None:
     """Do what `reset_passwords` can do, and leave its refusal to a later stage."""
     with suppress(RefusedError):
         reset_passwords(task)
+
+
+def describe_former_accounts(task: Task) -> Result[tuple[str, ...]]:
+    """Return a sentence for each account that `reset_passwords` has locked."""
+    node = Node(task)
+    galera, _ = get_member_settings(node)
+    sentences = [
+        f"The restored account {user}@{host} is no longer in the inventory, so it is locked. Run galera.remove_accounts,"
+        " or declare it and use ALTER USER with ACCOUNT UNLOCK."
+        for user, host in read_former_accounts(MySqlClient(node), galera.users)
+    ]
+    return node.result(tuple(sentences))
+
+
+def _lock_account(sql: MySqlClient, accounts: Accounts, account: Account) -> None:
+    """Lock an account instead of dropping it, because views and routines may run with its rights."""
+    if not any(state["locked"] for state in read_rows(sql, accounts.state_query, *account)):
+        description = f"lock {'@'.join(account)}, which is no longer in the inventory"
+        sql.change("ALTER USER %s@%s ACCOUNT LOCK", *account, description=description, idempotent=True)
 
 
 def _reset_password(sql: MySqlClient, accounts: Accounts, user: User) -> None:

@@ -203,6 +203,7 @@ class Member(Store):
         host.answer_sql("WHERE ENGINE NOT IN", [])
         host.answer_sql("XA RECOVER", [])
         host.answer_sql("SELECT TABLE_COMMENT", [])
+        host.answer_sql("FROM nornir_stack.accounts", [])
         for comparison in ("CONCAT_WS('.'", "CONCAT(User, '@', Host) AS", "REPLACE(GRANTEE", "AS row_bytes", ".differences"):
             host.answer_sql(comparison, [])
         host.answer_sql("SET SESSION", [])

@@ -171,6 +171,17 @@ def test_a_doubtful_password_of_root_is_refused_first_if_it_is_new(scripted: Scr
         assert "a space at one end" in cluster.site.refusal(confirmed())
 
 
+def test_an_account_that_has_left_the_inventory_is_locked_and_named(cluster):
+    member = cluster.site["db3"]
+    member.answer_sql("FROM nornir_stack.accounts", [{"user": "old", "host": "%", "privileges": ""}])
+    member.answer_sql("SELECT User AS user, Host AS host", [{"user": "old", "host": "%"}])
+    member.answer_sql("AS locked", [{"locked": 0}])
+    report = cluster.site.run(confirmed())
+    assert any("ACCOUNT LOCK" in statement for statement, _ in member.statements)
+    (warning,) = report.stage("former accounts").warnings
+    assert "old@% is no longer in the inventory, so it is locked" in warning
+
+
 def test_a_password_that_cannot_be_replaced_leaves_a_whole_cluster(scripted: Script) -> None:
     """Only the restored data loads the plugin. The second run sets the password, and does not restore again."""
     cluster = with_old_passwords(scripted)
@@ -453,6 +464,7 @@ def test_an_interrupted_restore_continues(cluster: Cluster, name: str, step: str
         "end of the replacement",
         "protect",
         "check passwords",
+        "former accounts",
         "clients",
         "mark as complete",
         "result",
@@ -508,6 +520,7 @@ def test_a_restore_to_empty_members(cluster: Cluster) -> None:
         "end of the replacement",
         "protect",
         "check passwords",
+        "former accounts",
         "clients",
         "mark as complete",
         "result",
