@@ -1,5 +1,6 @@
 """`galera.test_restore`: restore the newest backup and its binary logs to a private server, and compare its tables."""
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
@@ -27,9 +28,12 @@ from nornir_stack.tasks.galera.backups.restore_plan import backup_places, first_
 from nornir_stack.tasks.galera.backups.take_backup import UNIT as BACKUP_UNIT
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.storage.door import BACKUP_RUN_DIRECTORY
+from nornir_stack.text import shorten_list
 
 _COUNT_LINES = '''awk -v end="$2" 'NF == 2 && $1 < end + 0 { count++ } END { print count + 0 }' "$1"'''
 _RECORD = "tables/results.txt"
+_QUERIES = "tables/queries.sql"
+_QUOTED_NAME = re.compile(r"^SELECT '((?:[^'\\]|\\.)*)', COUNT", re.MULTILINE)
 _LOG = f"{BACKUP_RUN_DIRECTORY}/{BACKUP_UNIT}/tables.log"
 
 
@@ -183,18 +187,36 @@ def compare_tables(task: Task, *, label: str) -> Result[RestoredTables | None]:
         The result, or None if the backup has no record, or an earlier step failed.
 
     Raises:
-        RefusedError: Tables differ.
+        RefusedError: Tables differ, or cannot be read.
     """
     node = Node(task)
     stage = staging_folder(node)
     found = node.read_file(f"{stage}/found.txt")
     recorded = node.read_file(f"{stage}/from/{label}/{_RECORD}") or ""
+    queries = node.read_file(f"{stage}/from/{label}/{_QUERIES}") or ""
     node.run_task(remove_staging)
     if found is None:
         return node.result(None)
-    if problems := table_problems(recorded, found):
+    uncounted, unread = list_unanswered(queries, recorded), list_unanswered(queries, found)
+    problems = table_problems(recorded, found) + [f"{name} cannot be read." for name in uncounted if name in unread]
+    if problems:
         raise RefusedError(f"{label} was restored, but differs from the cluster at that time: {' '.join(problems)}")
+    if uncounted:
+        node.explain(
+            [f"{label} had no time to count {shorten_list(uncounted)}. Their restored rows were counted, but not compared."]
+        )
     return node.result(count_tables(label, found))
+
+
+def list_unanswered(queries: str, answers: str) -> list[str]:
+    """Return the tables for which the recorded queries have a count, and the answers of a server do not."""
+    answered = {line.partition("\t")[0] for line in answers.splitlines()}
+    tables = []
+    for quoted in _QUOTED_NAME.findall(queries):
+        printed = quoted.replace("\\'", "'").replace("\t", "\\t").replace("\n", "\\n")  # as by the client
+        if printed not in answered:
+            tables.append(printed.replace("`", ""))
+    return tables
 
 
 def table_problems(recorded: str, found: str) -> list[str]:

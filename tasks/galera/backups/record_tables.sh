@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2154
 # Record the rows of all tables, and the checksums of tables up to 64 MiB, at one position of the binary log. galera.test_restore
 # compares them with the restored data. $1: folder for queries.sql and results.txt. The caller sets $run.
-# Small tables are first. After half an hour the rest is left out: meanwhile the transfer is idle, and socat ends it after an hour.
+# Small tables are first. After half an hour the rest has only its queries: meanwhile the transfer is idle, and socat ends it after an hour.
 record_tables() {
     mkdir -p -- "$1" || return
     mariadb --user=root --default-character-set=utf8mb4 -N -B --raw >"$1/queries.sql" 2>"$run/tables.log" <<'END' || return
@@ -21,7 +21,7 @@ END
     } | timeout 1800 mariadb --user=root --default-character-set=utf8mb4 -N -B --unbuffered >"$1/results.txt" 2>>"$run/tables.log"
     case $? in
     0) ;;
-    124) answered=$(grep -c '^`' "$1/results.txt") && sed -i "${answered}q" "$1/queries.sql" ;;
+    124) grep -q '^Binlog_snapshot_position' "$1/results.txt" ;;
     *) return 1 ;;
     esac
 }

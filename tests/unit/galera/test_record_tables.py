@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.galera.restore_drill import count_tables, table_problems
+from nornir_stack.tasks.galera.restore_drill import count_tables, list_unanswered, table_problems
 from tests import ROOT
 from tests.unit.connections.test_mysql import Server
 
@@ -59,12 +59,14 @@ def test_names_of_tables(tables: Path, tmp_path: Path) -> None:
     assert run(tmp_path, QUERY, str(tmp_path), str(tmp_path), "x") == 0
     found = (tmp_path / "found.txt").read_text("utf-8")
     assert table_problems((tables / "results.txt").read_text("utf-8"), found) == []
+    queries = (tables / "queries.sql").read_text("utf-8")
+    assert (len(list_unanswered(queries, "")), list_unanswered(queries, found)) == (len(NAMES), [])
     counted = count_tables("x", found)
     assert (counted.tables, counted.rows, counted.checksums) == (len(NAMES), 2 * len(NAMES), len(NAMES))
 
 
 def test_a_record_has_a_time_limit(tables: Path, tmp_path: Path) -> None:
-    """Tables that are not counted in time are left out of the record, and the backup continues."""
+    """The backup continues without the tables that it cannot count in time. The test still counts their restored rows."""
     (tmp_path / "timeout").write_text('#!/bin/sh\nshift; exec /usr/bin/timeout 1 "$@"\n')
     (tmp_path / "timeout").chmod(0o755)
     words = ["mariadb", f"--defaults-file={tmp_path}/.my.cnf", "-N", "--unbuffered"]
@@ -77,6 +79,8 @@ def test_a_record_has_a_time_limit(tables: Path, tmp_path: Path) -> None:
         assert run(tmp_path, RECORD, str(tables), path=str(tmp_path)) == 0
         other.stdin.close()
     queries = (tables / "queries.sql").read_text("utf-8")
-    assert ("`orders`" in queries, "`z`" in queries) == (True, False)
+    uncounted = list_unanswered(queries, (tables / "results.txt").read_text("utf-8"))
+    assert ("shop.orders" in uncounted, "shop.z" in uncounted) == (False, True)
     assert run(tmp_path, QUERY, str(tmp_path), str(tmp_path), "x") == 0
     assert table_problems((tables / "results.txt").read_text("utf-8"), (tmp_path / "found.txt").read_text("utf-8")) == []
+    assert list_unanswered(queries, (tmp_path / "found.txt").read_text("utf-8")) == []

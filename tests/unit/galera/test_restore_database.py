@@ -150,6 +150,22 @@ def test_restored_tables_are_compared(cluster: Cluster, restored: str, problem: 
     assert_cleaned_up(cluster)
 
 
+@pytest.mark.parametrize(("count", "exit_code"), [("`shop`.`large`\t9\n", 0), ("", 1)])
+def test_a_table_that_the_backup_did_not_count(cluster: Cluster, count: str, exit_code: int) -> None:
+    """It is named, and must be readable in the restored data."""
+    record = f"from/{RECENT.label}/tables"
+    query = "SELECT '`shop`.`large`', COUNT(*) FROM `shop`.`large`;\n"
+    leave_file(cluster, f"send {RECENT.label}", f"{record}/results.txt", SNAPSHOT + ROWS)
+    leave_file(cluster, "replay the binary logs until", f"{record}/queries.sql", query)
+    leave_file(cluster, "query the tables of", "found.txt", ROWS + count)
+    report = cluster.site.run(DRILL())
+    assert report.exit_code == exit_code
+    if exit_code:
+        assert "shop.large cannot be read" in reasons(report)
+    else:
+        assert "had no time to count shop.large" in " ".join(line for stage in report.stages for line in stage.decided)
+
+
 def test_a_backup_without_a_record_gets_a_warning(cluster: Cluster) -> None:
     """The test compares no table."""
     leave_file(cluster, f"send {RECENT.label}", f"from/{RECENT.label}/files.sha256", "")
