@@ -1,5 +1,7 @@
 """Add a member, or return a crashed one: `galera.add_member` and `galera.replace_member`."""
 
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 from functools import partial
 
 from nornir_stack import Check, Run, Survey, bind, chain, hosts
@@ -8,16 +10,18 @@ from nornir_stack.tasks.galera.arbitrator import ARBITRATOR, open_ports_if_decla
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.backups.observe import choose_place
 from nornir_stack.tasks.galera.check_tls import tls_preflight
+from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.actions import discard_data
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.disk_space import archive_blockers, join_blockers, read_disk_space
+from nornir_stack.tasks.galera.member.disk_space import DiskSpace, archive_blockers, join_blockers, read_disk_space
 from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import EXPEL_SECONDS
 from nornir_stack.tasks.galera.planning.compatibility import parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.health import stop_problems
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.plan import Decision, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.planning.stalls import UNDRAIN
 from nornir_stack.tasks.galera.setup.certificates import certificates
@@ -43,7 +47,8 @@ def add_member(run: Run, *, member: str) -> None:
         member: Host of the member.
     """
     _check_cluster(run, member)
-    _join(run, member, keeps_data=True)
+    _join(run, member, plan_recovery, keeps_data=True)
+    _put_in_service(run, member)
 
 
 @chain("galera.replace_member", hosts=DB | ARBITRATOR)
@@ -52,14 +57,13 @@ def replace_member(
 ) -> None:
     """Return a crashed or reinstalled member to the running cluster.
 
-    All other members must be healthy. The member catches up by IST if a donor still has the missing writes, and otherwise by SST. If
-    it has old data, a full backup of the cluster is taken first. Data with another cluster UUID is never overwritten: use
+    All other members must be healthy. The member gets a full copy, and its old data stays next to the data directory, after a backup of
+    the cluster. One that has already joined is compared with the others instead. Data with another cluster UUID is never replaced: use
     `galera.recover keep_data_of=...` for that.
 
     Args:
         member: Host of the member.
-        full_copy: Replace all data of the member, even if it runs. Use this if it differs from the others. Instead of a backup, the
-            old data stays next to the data directory.
+        full_copy: Replace all data of the member, even if it runs. Use this if it differs from the others. No backup is taken.
         backup_first: False skips the backup, and lets a full copy delete the old data.
         folder: Folder of the backup. The default is `schedule.backup_folder`, or else /var/backups/galera.
         storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else the member that it is from.
@@ -74,10 +78,52 @@ def replace_member(
             run.refuse([members.describe_missing(member)])
         if has_old_data(members, member):
             run.explain([f"{member} has old data that an SST would replace. First take a backup."])
+            has_room = _has_room(f"galera.replace_member member={member}", member)
+            run.stage("room for the old data", [], hosts(member), before=has_room)
             run.include(backup_before_change(folder=folder, storage_host=storage_host, avoid=[member]))
         else:
             run.explain([f"{member} has no old data, so no backup is necessary."])
-    _join(run, member, keeps_data=backup_first)
+    planner = _FullCopyPlanner(member)
+    _join(run, member, planner.decide, keeps_data=backup_first)
+    if not planner.has_started_member:
+        _require_same_data(run, member)
+    _put_in_service(run, member)
+
+
+@dataclass
+class _FullCopyPlanner:
+    """Plans as `galera.recover` does, but the member does not continue with its files. They may be damaged, or have other rows."""
+
+    name: str
+    has_started_member: bool = False
+
+    def decide(self, members: Survey[Member]) -> Decision:
+        """Decide the next step."""
+        plan = plan_recovery(members)
+        if not isinstance(plan, StartPlan) or self.name not in plan.joiners:
+            return plan
+        self.has_started_member = True
+        if members[self.name].position.is_undefined:  # it takes an SST anyway
+            return plan
+        return replace(plan, discard=(*plan.discard, self.name))
+
+
+def _require_same_data(run: Run, name: str) -> None:
+    """Refuse if a member that has joined by itself differs from the others, or cannot read its tables."""
+    members = run.read(member_status, DB, name="joined members")
+    members.require_all()
+    comparison = compare(run, members)
+    run.warn(comparison.gaps)
+    if name in comparison.odd_members:
+        run.refuse([*comparison.describe_differences(), *comparison.errors])
+    if comparison.errors:
+        run.refuse([*comparison.errors, f"If {name} is damaged, run galera.replace_member member={name} full_copy=yes."])
+    run.warn(comparison.describe_differences())
+
+
+def _has_room(command: str, name: str) -> Check[DiskSpace]:
+    """Check that the old data of a member can stay next to a full copy."""
+    return Check(read_disk_space, partial(archive_blockers, name=name, command=command), DB)
 
 
 def _discard_old_data(run: Run, name: str, *, keep: bool) -> None:
@@ -88,8 +134,7 @@ def _discard_old_data(run: Run, name: str, *, keep: bool) -> None:
         return
     has_space = None
     if keep:
-        command = f"galera.replace_member member={name} full_copy=yes"
-        has_space = Check(read_disk_space, partial(archive_blockers, name=name, command=command), DB)
+        has_space = _has_room(f"galera.replace_member member={name} full_copy=yes", name)
         run.explain(describe_archive([name]))
     run.stage("discard old data", [bind(discard_data, keep=keep)], hosts(name), before=has_space)
 
@@ -122,11 +167,11 @@ def _check_cluster(run: Run, name: str) -> None:
     require_members_admitted(run, DB)
 
 
-def _join(run: Run, name: str, *, keeps_data: bool) -> None:
+def _join(run: Run, name: str, decide: Callable[[Survey[Member]], Decision], *, keeps_data: bool) -> None:
     """Prepare a member and let it join. Its address may be new to the others, even after a replacement.
 
     Args:
-        keeps_data: Archive its databases if they may not come from this cluster. A backup of another member does not have those.
+        keeps_data: Archive the data that the plan discards, or that may not come from this cluster. A backup of another member lacks it.
     """
     member = hosts(name)
     run.stage("prepare", [system.hosts_file, install_packages, open_galera_ports], member)
@@ -139,8 +184,12 @@ def _join(run: Run, name: str, *, keeps_data: bool) -> None:
     run.stage("open ports for arbitrators", [open_ports_if_declared], member)
     run.stage("update arbitrators", [update_members], ARBITRATOR)
 
-    context = PlanContext(plan_recovery, saves_state=True, keeps_data=keeps_data, final_checks=(check_replication(),))
+    context = PlanContext(decide, saves_state=True, keeps_data=keeps_data, final_checks=(check_replication(),))
     start_members(run, "join", context)
+
+
+def _put_in_service(run: Run, name: str) -> None:
+    member = hosts(name)
     run.include(health_stage(member))
     run.stage("in service", [enable_service, bind(drain, drained=False)], member)
     conclude_with_members(run)

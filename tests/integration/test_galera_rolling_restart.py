@@ -242,7 +242,7 @@ def test_newer_packages(cluster: Balanced) -> None:
 
 
 def test_replace_grow_and_shrink_under_load(cluster: Balanced) -> None:
-    """A crashed member rejoins by IST, and a member without data by SST. A fourth member is added and removed.
+    """A crashed member and one without data get a full copy. A fourth member is added and removed.
 
     No acknowledged transfer is lost, the other members do not restart, and second runs change nothing.
     """
@@ -252,7 +252,8 @@ def test_replace_grow_and_shrink_under_load(cluster: Balanced) -> None:
         cluster.killed("db3")
     report = under_load(cluster, lambda: cluster.run(replace_member(member="db3")), "replace a crashed member")
     assert "db3 has old data that an SST would replace. First take a backup." in " ".join(report.stage("old data").decided)
-    assert transferred(cluster, "db3") == "IST"
+    assert transferred(cluster, "db3") == "SST"
+    inside(cluster.lab, "db3", f"test -e {DATADIR}.given-up-*/ibdata1 && rm -r {DATADIR}.given-up-*")
     cluster.killed("db3")
     inside(cluster.lab, "db3", f"find {DATADIR} -mindepth 1 -delete")
     under_load(cluster, lambda: cluster.run(replace_member(member="db3")), "replace a wiped member")

@@ -397,6 +397,7 @@ class Server:
         self.sql("SET GLOBAL wsrep_desync = OFF", self._resync)
         self.sql("FROM nornir_stack.heartbeat", lambda: [{"value": "the stored password"}])
         self.sql("FROM mysql.user", lambda: [{"User": "mysql"}])
+        self.sql("CONCAT(User, '@', Host) AS", list)
         self.sql("SHOW GLOBAL VARIABLES", self._show_variables)
         self.sql("SHOW GLOBAL STATUS LIKE 'wsrep", self._show_status)
         self.sql("FROM mysql.wsrep_cluster_members", list)

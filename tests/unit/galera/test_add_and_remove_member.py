@@ -147,6 +147,7 @@ def test_other_members_get_the_address_first(galera: NewCluster) -> None:
     ]
     members = galera("synced A 9", "empty")
     assert steps(members.succeed(add_member(member="db2"))) == parts
+    parts[-3:-3] = ["joined members", "compare"]
     assert steps(members.succeed(replace_member(member="db2", backup_first=False))) == parts
     assert steps(members.succeed(replace_member(member="db2"))) == [*parts[:2], "old data", *parts[2:]]
 

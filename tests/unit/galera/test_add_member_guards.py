@@ -58,8 +58,9 @@ def test_a_new_member(galera: NewCluster) -> None:
 @pytest.mark.parametrize(
     ("line", "backup_first", "expected"),
     [
-        ("down A 7", True, ["lb1: backup without db2", "db2: start"]),
-        ("down A 7", False, ["db2: start"]),
+        ("down A 7", True, ["lb1: backup without db2", "db2: archive", "db2: start by SST"]),
+        ("crashed A 7", True, ["lb1: backup without db2", "db2: archive", "db2: start by SST"]),
+        ("down A 7", False, ["db2: rename to grastate.dat.given-up", "db2: wsrep-recover", "db2: start by SST"]),
         ("empty", True, ["db2: start by SST"]),
         ("foreign", True, ["lb1: backup without db2", "db2: archive", "db2: start by SST"]),
         ("foreign", False, ["db2: wsrep-recover", "db2: start by SST"]),
@@ -68,7 +69,7 @@ def test_a_new_member(galera: NewCluster) -> None:
 def test_a_backup_precedes_the_replacement_of_data(
     galera: NewCluster, line: str, backup_first: bool, expected: list[str]
 ) -> None:
-    """A member without data needs none."""
+    """A member without data needs none. Old files may be damaged, so the member never continues with them."""
     cluster = galera("synced A 9", line)
     cluster.succeed(replace_member(member="db2", backup_first=backup_first))
     assert cluster.actions == expected
@@ -83,11 +84,20 @@ def test_the_time_to_join_is_a_setting(galera: NewCluster, settings: dict[str, A
     assert start.argv[4] == seconds
 
 
-def test_data_of_another_cluster(galera: NewCluster) -> None:
-    """The member does not start."""
-    cluster = galera("synced A 9", "down B 20")
-    assert "Joining would erase its data" in cluster.fail(add_member(member="db2"))
+@pytest.mark.parametrize("line", ["down B 20", "down A 20"])
+@pytest.mark.parametrize("command", [add_member(member="db2"), replace_member(member="db2", backup_first=False)])
+def test_data_that_the_cluster_lacks(galera: NewCluster, command: Chain, line: str) -> None:
+    """The member does not start, and keeps its files."""
+    cluster = galera("synced A 9", line)
+    assert "keep_data_of=db1" in cluster.fail(command)
     assert cluster.actions == []
+
+
+def test_no_room_for_the_old_data(galera: NewCluster) -> None:
+    """The refusal precedes the backup."""
+    cluster = galera("synced A 9", "down A 7")
+    cluster["db2"].free_bytes = GIB
+    assert "galera.replace_member member=db2 backup_first=no" in cluster.refuse(replace_member(member="db2"))
 
 
 @pytest.mark.parametrize(

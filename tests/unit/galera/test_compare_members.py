@@ -88,6 +88,15 @@ def test_a_doubtful_backup_is_not_verified_and_replaces_none(scripted, monkeypat
     assert OLDEST.label in cluster["db3"].list_folder()
 
 
+@pytest.mark.parametrize("comparison", [DB3_DIFFERS, Comparison(errors=["The rows of shop.notes could not be compared."])])
+def test_a_member_that_has_joined_with_wrong_data_is_not_replaced(galera, monkeypatch, comparison):
+    """systemd has started it again with its old files."""
+    cluster = galera()
+    let_comparison_find(monkeypatch, comparison)
+    assert "galera.replace_member member=db3 full_copy=yes" in cluster.fail(replace_member(member="db3"))
+    assert cluster.actions == []
+
+
 @pytest.mark.parametrize(("backup_first", "step"), [(True, "db3: archive"), (False, f"db3: empty {DATADIR}")])
 def test_a_running_member_gets_a_full_copy(galera, backup_first, step):
     cluster = galera()
