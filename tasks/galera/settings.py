@@ -151,7 +151,7 @@ class Galera:
     product: Literal["mariadb", "percona"] = "mariadb"  # percona: Percona XtraDB Cluster 8.4 on Debian, experimental
     release: Release | None = None  # None: the release in the repositories of the hosts
     datadir: AbsolutePath = "/var/lib/mysql/mysql_data"
-    data_mount: AbsolutePath | None = None  # a mount point above datadir, which must be mounted before the server starts
+    data_mount: AbsolutePath | None = None  # a mount point above datadir that the server needs; by default that of its disk
     buffer_pool_size: Literal["auto"] | LargeSize = "auto"  # auto: from the memory of the host
     log_file_size: LargeSize = _LOG_FILE_SIZE
     # 1: each commit is written to disk. 0 and 2 are faster, but a power cut of all members loses the last second of commits.

@@ -21,7 +21,7 @@ from nornir_stack.tasks.galera.planning.member import (
 PROCESSES = read_script("processes.sh")
 SERVER_OPTIONS = read_script("server_options.sh")
 LONE_BOOTSTRAP = "/etc/nornir-stack/galera/wsrep-new-cluster"  # also in probe.sh. See setup/lone_member.py
-SCRIPT = PROCESSES + SERVER_OPTIONS + read_script("server_files.sh", "probe.sh")
+SCRIPT = PROCESSES + SERVER_OPTIONS + read_script("server_files.sh", "data_mount.sh", "probe.sh")
 
 _SYSTEM_DATABASES = frozenset({"mysql", "sys", "performance_schema", "information_schema", "lost+found"})
 _NO = frozenset({"", "0", "no", "off", "false"})
@@ -62,6 +62,7 @@ class ProbeOutput:
     """The peers that accepted a connection."""
     installed: bool = False
     program: str = ""
+    data_mount: str = ""
     mounted: bool = True
     free_bytes: int | None = None
     has_data: bool = False
@@ -117,6 +118,7 @@ def parse_probe(output: bytes) -> ProbeOutput:
         ),
         installed="binary" in found,
         program=found.get("program", [""])[0],
+        data_mount=found.get("data_mount", [""])[0],
         mounted=found.get("mounted", ["yes"])[0] == "yes",
         free_bytes=int(free[0]) * int(free[1]) if len(free) == 2 else None,  # noqa: PLR2004  blocks and their size
         has_data="data" in found,
@@ -326,6 +328,7 @@ def build_member(
         provider=None if status is None else status.get("wsrep_provider_version"),
         provider_plugin="wsrep_provider_pc_bootstrap" in live,
         installed=probe.installed,
+        data_mount=probe.data_mount,
         mounted=probe.mounted,
         free_bytes=probe.free_bytes,
         sst_processes=tuple(name for _, name in probe.processes if name.startswith("wsrep_sst_")),

@@ -74,7 +74,9 @@ for program in /usr/sbin/mariadbd /usr/sbin/mysqld /usr/libexec/mariadbd /usr/li
     version=printed
 done
 
+[ -n "$mount_point" ] || mount_point=$(find_data_mount "$datadir" "$unit")
 if [ -n "$mount_point" ]; then
+    echo "data_mount $mount_point"
     if mountpoint -q -- "$mount_point"; then echo "mounted yes"; else echo "mounted no"; fi
 fi
 folder=$datadir

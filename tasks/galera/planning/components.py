@@ -81,7 +81,8 @@ def _unknown_state(host: str, member: Member, *, lost: bool, has_primary: bool) 
             " has its latest commits: move the files of its data directory away, and run galera.recover."
         )
     elif not member.mounted and not member.running:
-        problem = f"The data disk of {host} is not mounted. Mount it."
+        place = f" at {member.data_mount}" if member.data_mount else ""
+        problem = f"The data disk of {host} is not mounted{place}. Mount it."
     elif not member.installed and not member.running:
         problem = f"No database server is installed on {host}. Install it first."
     return problem

@@ -277,6 +277,8 @@ class Member:
     provider_plugin: bool = False
     """Whether provider options are variables of their own (`wsrep_provider_pc_bootstrap`): MariaDB's wsrep-provider plugin."""
     installed: bool = True
+    data_mount: str = ""
+    """The mount point of the data disk. Empty: the data are on the root file system."""
     mounted: bool = True
     """False: the data disk is not mounted, so the data are unknown."""
     free_bytes: int | None = None

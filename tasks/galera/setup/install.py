@@ -8,7 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import MySqlClient, Node, RefusedError, Result, observe, read_rows, refuse, settings_of, sh
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.member.declared import has_one_vote, member_addresses, serves_cloud
-from nornir_stack.tasks.galera.member.observe import get_member_settings, read_next_options
+from nornir_stack.tasks.galera.member.observe import get_member_settings, read_last_member, read_next_options
 from nornir_stack.tasks.galera.member.probe import parse_options
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.galera.setup import my_cnf
@@ -52,8 +52,8 @@ def install_packages(task: Task) -> Result[Mapping[str, str]]:
     system.exclude_from_updates(task)
     if galera.release and galera.release.repository:
         configure_repository(task)
-    if galera.data_mount:
-        system.require_mount(task, unit=product.unit, path=galera.data_mount)
+    if data_mount := galera.data_mount or read_last_member(node).data_mount:
+        system.require_mount(task, unit=product.unit, path=data_mount)
     names = list(product.packages)
     # Install the backup tool together with the server, so that both have the same version. galera.backup adds it to a running one.
     if galera.sst_method != "rsync" or not list_running(node, [product.unit]):

@@ -150,6 +150,17 @@ def test_the_server_needs_its_data_disk(galera: NewCluster) -> None:
     cluster.assert_order("db1: write 50-nornir-stack-mount.conf", "db1: bootstrap")
 
 
+def test_the_data_disk_of_a_running_member_is_found(galera: NewCluster) -> None:
+    """The inventory does not name it, and the server does not restart."""
+    cluster = galera("synced A 9", "synced A 9")
+    cluster["db1"].printed = ["data_mount /var/lib/mysql", "mounted yes"]
+    cluster.succeed(deploy())
+    drop_in = "/etc/systemd/system/mariadb.service.d/50-nornir-stack-mount.conf"
+    assert "AssertPathIsMountPoint=/var/lib/mysql\n" in cluster.site["db1"].files[drop_in]
+    assert drop_in not in cluster.site["db2"].files
+    assert cluster.actions == []
+
+
 def test_another_program_on_the_health_port(galera: NewCluster) -> None:
     """Its port is not taken."""
     cluster = galera("synced A 9")

@@ -219,6 +219,30 @@ def test_no_data_directory(tmp_path: Path, shell: str) -> None:
     assert facts.free_bytes
 
 
+@pytest.mark.parametrize(
+    ("datadir", "in_container", "data_mount", "mounted"),
+    [
+        ("/srv/db/mysql", True, "/srv/db", False),
+        ("/srv/db", True, "/srv/db", False),
+        ("/srv/db2/mysql", True, "/srv", False),
+        ("/spare/mysql", True, "", True),
+        ("/proc/mysql", True, "", True),
+        ("/proc/mysql", False, "/proc", True),
+    ],
+)
+def test_the_data_disk_is_found(tmp_path, monkeypatch, *, datadir, in_container, data_mount, mounted):
+    """A disk in /etc/fstab counts even while it is missing. Other mounts count only outside of containers."""
+    (tmp_path / "fstab").write_text(
+        "/dev/a / ext4 defaults\n/dev/b /srv/db/ ext4 nofail\n/dev/c /srv ext4 defaults\n/dev/d /spare ext4 noauto\n"
+    )
+    (tmp_path / "systemd-detect-virt").symlink_to("/bin/true" if in_container else "/bin/false")
+    monkeypatch.setenv("LIBMOUNT_FSTAB", str(tmp_path / "fstab"))
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    (tmp_path / "data").symlink_to(datadir)
+    member = build_member(look(tmp_path / "data"), None, unit="mariadb")
+    assert (member.data_mount, member.mounted) == (data_mount, mounted)
+
+
 @pytest.mark.parametrize(("started", "ran_without_galera"), [(1000, False), (3000, True)])
 def test_a_start_after_galera_saved_its_state(tmp_path, started, ran_without_galera):
     for name, time in (("mysql-bin.index", started), ("grastate.dat", 2000)):

@@ -67,6 +67,7 @@ def test_an_untested_release_is_named(galera: NewCluster) -> None:
 def test_another_release_from_fresh_package_lists_is_refused(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The lists were outdated at the first check. The task fails, so the server is not configured or started."""
     monkeypatch.setattr(system, "exclude_from_updates", lambda _: None)
+    monkeypatch.setattr(install, "read_last_member", lambda _: Member())
     monkeypatch.setattr(
         install, "install_without_server_upgrade", lambda task, *names: Result(task.host, dict.fromkeys(names, "1:8.0.41-32-1"))
     )
