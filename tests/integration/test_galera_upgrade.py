@@ -92,6 +92,7 @@ def test_to_the_next_release(life: Served, newer: Repository) -> None:
     assert life.out_of_service() == ["db3"]
     assert inside(life.lab, "db1", 'mariadb -N -e "SELECT VERSION()"').startswith("10.11.")
     assert inside(life.lab, "db2", 'mariadb -N -e "SELECT VERSION()"').startswith("11.8.")
+    assert "Run galera.upgrade first" in inside(life.lab, "db1", "apt-get -y -q install mariadb-server 2>&1; true")
     assert "the newer packages are from another release (11.8" in " ".join(
         problem for stage in life.run(rolling_restart(upgrade=True)).stages for problem in stage.problems
     )

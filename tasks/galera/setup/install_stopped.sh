@@ -5,4 +5,4 @@ unit=$1; shift
 systemctl mask --runtime --quiet "$unit" || exit
 trap 'systemctl unmask --runtime --quiet "$unit"; systemctl daemon-reload' EXIT
 trap 'exit 143' TERM INT HUP
-"$@"
+NORNIR_STACK_UPGRADES_SERVER=yes "$@" # for check_release.sh

@@ -4,11 +4,15 @@ from collections.abc import Mapping
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, Result
+from nornir_stack import Node, Result, read_script, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.system.door import PackageTransaction, get_family, get_package_manager
+
+RELEASE_CHECK = "/usr/local/sbin/galera-check-release"
+RELEASE_HOOK = "/etc/apt/apt.conf.d/53nornir-stack-galera"
+_CHECK_RELEASE = read_script("check_release.sh")
 
 
 def repository_label(galera: Galera) -> str:
@@ -22,6 +26,7 @@ def configure_repository(task: Task) -> None:
     galera, product = get_member_settings(node)
     wanted = galera.release.repository if galera.release is not None else None
     if wanted is not None:
+        _guard_release(node, galera)
         system.repository(
             task,
             label=repository_label(galera),
@@ -36,6 +41,15 @@ def configure_repository(task: Task) -> None:
     if node.gate.changes or (forecast and manager.parse_simulation(node.read(forecast).stdout).lists_are_stale):
         required = [wanted.uri] if wanted is not None else []  # otherwise apt installs another release
         node.change(manager.refresh_command(*required), description="update the package lists", idempotent=True)
+
+
+def _guard_release(node: Node, galera: Galera) -> None:
+    """Keep apt from moving the server to the declared release by itself. It prefers the repository of that release."""
+    if galera.release is None or galera.product != "mariadb" or get_family(node).manager != "apt":
+        return
+    write_own_file(node, RELEASE_CHECK, f"#!/bin/sh\n# Written by nornir_stack.\n{_CHECK_RELEASE}", mode="0755")
+    check = f"test ! -e {RELEASE_CHECK} || /bin/sh {RELEASE_CHECK} {galera.release.version} {RELEASE_HOOK}"
+    write_own_file(node, RELEASE_HOOK, f'// Written by nornir_stack.\nDPkg::Pre-Install-Pkgs {{ "{check}"; }};\n')
 
 
 def install_without_server_upgrade(task: Task, *names: str) -> Result[Mapping[str, str]]:
