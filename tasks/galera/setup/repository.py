@@ -45,7 +45,7 @@ def configure_repository(task: Task) -> None:
 
 def _guard_release(node: Node, galera: Galera) -> None:
     """Keep apt from moving the server to the declared release by itself. It prefers the repository of that release."""
-    if galera.release is None or galera.product != "mariadb" or get_family(node).manager != "apt":
+    if galera.release is None or galera.vendor.is_experimental or get_family(node).manager != "apt":
         return
     write_own_file(node, RELEASE_CHECK, f"#!/bin/sh\n# Written by nornir_stack.\n{_CHECK_RELEASE}", mode="0755")
     check = f"test ! -e {RELEASE_CHECK} || /bin/sh {RELEASE_CHECK} {galera.release.version} {RELEASE_HOOK}"
