@@ -40,7 +40,7 @@ from nornir_stack.tasks.networking.planning.management_path import (
     port_blockers,
     vlan_parent_blockers,
 )
-from nornir_stack.tasks.networking.planning.removals import planned_removals
+from nornir_stack.tasks.networking.planning.removals import planned_removals, undeclared_link_blockers
 from nornir_stack.tasks.networking.planning.validation import networking_problems
 from nornir_stack.tasks.networking.router.uplink_routes import with_upstream_routes
 from nornir_stack.tasks.networking.settings import ROLLBACK_SECONDS, NetworkSettings
@@ -48,6 +48,7 @@ from nornir_stack.tasks.networking.state.applied_state import (
     APPLIED_STATE_FILE,
     AppliedState,
     format_applied_state,
+    list_taken_over,
     parse_applied_state,
     released_ports,
     stale_routes_and_rules,
@@ -139,12 +140,15 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
         inherited = replace(inherited, rules=inherited_rules(settings, inherited, now, applied))
     settings = with_inherited(settings, inherited)
     foreign = backend.foreign_config(node, settings, now)
-    files = {**render_files(backend, settings, now, inherited), **foreign.files}
+    taken_over = list_taken_over(settings, now, applied)
+    files = {**render_files(backend, settings, now, inherited, taken_over), **foreign.files}
     for path, lines in foreign.first_lines.items():
         files[path] = files[path]._replace(text=HEADER + lines + files[path].text.removeprefix(HEADER))
     _refuse(list(undefined_device_blockers(settings, now, foreign.created_links)), node)
-    configured_by_others = None if backend.applies_removals else foreign.configured_links
+    configured_by_others = foreign.configured_links if backend.replaces_definitions else None
     _refuse(list(management_blockers(settings, now, applied, configured_by_others)), node)
+    if backend.replaces_definitions:
+        _refuse(list(undeclared_link_blockers(settings, now, applied, foreign.configured_links)), node)
     if not backend.merges_ports:
         _refuse(list(port_blockers(settings, now, applied)), node)
 
@@ -154,7 +158,8 @@ def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: Ap
         return [*problems(settings, state), *carrier_problems(settings, state), *stale, *ports]
 
     outdated = dict(files)
-    if files[APPLIED_STATE_FILE].text == format_applied_state(applied.settings, applied.files, applied.inherited):
+    stored = format_applied_state(applied.settings, applied.files, applied.inherited, applied.taken_over)
+    if files[APPLIED_STATE_FILE].text == stored:
         del outdated[APPLIED_STATE_FILE]  # an older format alone does not touch the network
     steps = [*_write_steps(node, outdated), *_removal_steps(node, files, applied)]
     if any(link.tx_checksum_offload is False for link in settings.links.values()):
@@ -198,7 +203,11 @@ def adopted_devices(backend: Backend, settings: NetworkSettings, now: NetworkSta
 
 
 def render_files(
-    backend: Backend, settings: NetworkSettings, now: NetworkState, inherited: NetworkSettings | None = None
+    backend: Backend,
+    settings: NetworkSettings,
+    now: NetworkState,
+    inherited: NetworkSettings | None = None,
+    taken_over: Sequence[str] = (),
 ) -> Files:
     """Return all of our files: the network manager's, units of systemd, names of NICs, and the applied state.
 
@@ -224,7 +233,9 @@ def render_files(
         if link.kind == "ethernet" and name in now.links and (mac := now.links[name].permanent_mac):
             path, text = name_file(name, mac)
             files[path] = FileContent(text)
-    files[APPLIED_STATE_FILE] = FileContent(format_applied_state(settings, list(files), inherited or NetworkSettings()))
+    files[APPLIED_STATE_FILE] = FileContent(
+        format_applied_state(settings, list(files), inherited or NetworkSettings(), taken_over)
+    )
     return files
 
 

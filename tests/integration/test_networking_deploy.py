@@ -271,6 +271,14 @@ def test_what_others_configured_stays(lab: Lab, node: str) -> None:
     assert inside(lab, node, kept[node])
 
 
+def test_a_link_of_others_leaves_only_without_addresses(lab: Lab) -> None:
+    """The test above took eth3 out of ifupdown's main file. Without ours, the next boot would not configure it."""
+    before = state(lab, "n2")
+    _, told = run(lab, "n2", {"links": {}})
+    assert "No file would give eth3 10.6.0.2/24 at the next boot" in told.error
+    assert state(lab, "n2") == before
+
+
 def test_services_of_a_physical_host(lab: Lab) -> None:
     """A service that is not installed counts as off, and cannot be turned on. `status` lists all links and units."""
     chain = Chain("host", Stage("services", [bind(services, network_manager="off", firewalld="off")], role("network")))
@@ -324,7 +332,10 @@ def test_a_rented_server_gets_a_bridged_uplink(lab: Lab) -> None:
     inside(lab, "n2", f"{RENTED}ip route add 10.93.0.0/16 via 198.51.100.1 table 93")
     data: dict[str, Any] = {
         "defaults": {"networks": {"public": {"cidr": "203.0.113.8/29", "kind": "public"}}},
-        "n2": {"uplinks": {"networks": {"public": {"mode": "bridged", "interface": "wan0", "bridge": "br-wan"}}}},
+        "n2": {
+            "networking": {"links": {"eth3": {"addresses": ["10.6.0.2/24"]}}},  # as an earlier test has left it
+            "uplinks": {"networks": {"public": {"mode": "bridged", "interface": "wan0", "bridge": "br-wan"}}},
+        },
     }
     chain = Chain("uplink", Stage("links", [bind(links, timeout=20)], role("hypervisor")))
     neighbour = "ip route get 198.51.100.30"

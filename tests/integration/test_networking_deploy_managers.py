@@ -185,6 +185,11 @@ def test_source_routing_of_others_stays(lab: Lab, node: str) -> None:
     )
     reboot(lab, node, declared)
     assert is_routed()
+    if node == "np1":  # eth2 has left the file of others, so it must give up its address before it leaves the inventory
+        _, told = run(lab, node, with_management(lab, node, {"links": {}}))
+        assert "No file would give eth2 10.6.0.2/24 at the next boot" in told.error
+        bring(lab, node, with_management(lab, node, {"links": {"eth2": {}}}))
+        bring(lab, node, with_management(lab, node, {"links": {}}))
 
 
 @BY

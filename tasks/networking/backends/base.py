@@ -61,7 +61,8 @@ class Backend:
         options_file: Return the file of a link that has its options.
         route_protocols: What the manager's own routes have as protocol in the kernel. It inherits these.
         replaces_rules: True if our files replace the policy rules of others, so that ours must have them too.
-        applies_removals: True if a link loses its configuration with its file, False if only a reboot does that.
+        replaces_definitions: True if a declared link leaves the files of others, so that it has none without ours. It may
+            then keep its addresses until the next boot.
         uses_networkd: True if systemd-networkd configures the links.
         applies_all_links: True if the manager cannot apply a single link.
         merges_ports: True if a bridge keeps the ports that files of others give it.
@@ -79,7 +80,7 @@ class Backend:
     options_file: Callable[[str, Files], str] = lambda *_: ""
     route_protocols: frozenset[str] = frozenset({"static"})
     replaces_rules: bool = False
-    applies_removals: bool = True
+    replaces_definitions: bool = False
     uses_networkd: bool = False
     applies_all_links: bool = False
     merges_ports: bool = False

@@ -174,5 +174,5 @@ BACKEND = Backend(
     replaced_options=_REPLACED,
     options_file=lambda name, _: f"{_FOLDER}/ifcfg-{name}",
     route_protocols=frozenset({"static", "boot"}),
-    applies_removals=False,
+    replaces_definitions=True,
 )

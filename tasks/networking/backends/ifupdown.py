@@ -139,5 +139,5 @@ BACKEND = Backend(
     rollback=_rollback,
     foreign_config=foreign_config,
     route_protocols=frozenset(),  # `gateway` and hooks become hooks of ours
-    applies_removals=False,
+    replaces_definitions=True,
 )

@@ -28,6 +28,7 @@ _FOLDER = "/etc/netplan/"
 OUR_FILE = f"{_FOLDER}90-nornir-stack.yaml"  # read after the installer's file
 _LISTS = ("addresses", "interfaces", "routes", "routing-policy", "gateway4", "gateway6")
 _SCALARS = ("dhcp4", "macaddress", "mtu")
+_TRUE = ("true", "yes", "on", "y")
 _SECTIONS = {
     "ethernet": "ethernets",
     "bridge": "bridges",
@@ -69,6 +70,7 @@ def foreign_config(node: Node, settings: NetworkSettings, now: NetworkState) -> 
         RefusedError: Another file configures a declared link under another ID, so that our definition would not apply.
     """
     files: Files = {}
+    configured: list[str] = []
     for path in sorted(now.files):
         state = node.file_state(path) if path.startswith(_FOLDER) and path != OUR_FILE else None
         if state is None:
@@ -76,10 +78,25 @@ def foreign_config(node: Node, settings: NetworkSettings, now: NetworkState) -> 
         text = _readable(node, path, node.read_file(path) or "")
         for reason in competing_definitions(text, {name: _macs(name, now) for name in settings.links}):
             raise RefusedError(f"{node.name}: {path}: {reason}")
+        configured += links_with_addresses(text)
         remaining = without_links(text, settings.links, is_later=path > OUR_FILE)
         if remaining != text:
             files[path] = FileContent(remaining, state.mode)
-    return ForeignConfig(files)
+    return ForeignConfig(files, configured)
+
+
+def links_with_addresses(text: str) -> Iterator[str]:
+    """Yield the links to which a file gives addresses, and their ports. What `without_links` leaves gives them only by DHCP."""
+    for name, one in _definitions(text):
+        if isinstance(one, dict) and (one.get("addresses") or str(one.get("dhcp4")).lower() in _TRUE):
+            yield name
+            yield from one.get("interfaces") or ()
+
+
+def _definitions(text: str) -> list[tuple[str, Any]]:
+    """Return the definitions of a file with their IDs."""
+    network = (YAML(typ="safe", pure=True).load(text) or {}).get("network") or {}
+    return [pair for part in network.values() if isinstance(part, dict) for pair in part.items()]
 
 
 def _readable(node: Node, path: str, text: str) -> str:
@@ -136,8 +153,7 @@ def competing_definitions(text: str, links: Mapping[str, Collection[str]]) -> It
         text: The content of another file.
         links: The declared links with their MAC addresses.
     """
-    network = (YAML(typ="safe", pure=True).load(text) or {}).get("network") or {}
-    definitions = [pair for part in network.values() if isinstance(part, dict) for pair in part.items()]
+    definitions = _definitions(text)
     for name, macs in links.items():
         for id_, one in definitions:
             match = one.get("match") if isinstance(one, dict) else None
@@ -224,6 +240,7 @@ BACKEND = Backend(
     rollback=lambda _: [command("netplan", "apply")],
     foreign_config=foreign_config,
     replaces_rules=True,
+    replaces_definitions=True,
     uses_networkd=True,
     applies_all_links=True,
     merges_ports=True,

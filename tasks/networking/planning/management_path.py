@@ -60,8 +60,8 @@ def management_blockers(
         settings: The declared network.
         now: The current network.
         applied: What an earlier run applied.
-        configured_by_others: Links in files of others, if the network manager reads its files only at boot. None for a
-            manager that applies every change immediately.
+        configured_by_others: Links in files of others, if declared links have left these files. None for a manager
+            whose files of others stay, and which applies every change immediately.
     """
     link = management_link(now)
     if not link or keeps_management_address(settings, now):

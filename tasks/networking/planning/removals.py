@@ -1,6 +1,6 @@
 """Name what the declared network takes from a host. The dry run shows it, and any other loss is rolled back."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from ipaddress import ip_address
 
 from nornir_stack.tasks.networking.planning.link_order import heir, master_of
@@ -18,6 +18,31 @@ def planned_removals(settings: NetworkSettings, now: NetworkState, applied: Appl
         if is_ours and route.protocol != "kernel" and (reason := _why_removed(route, settings, now)):
             sentences.append(f"{route.link}: the route to {route.target} goes away, because {reason}")
     return sentences
+
+
+def undeclared_link_blockers(
+    settings: NetworkSettings, now: NetworkState, applied: AppliedState, configured_by_others: Collection[str]
+) -> Iterator[str]:
+    """Yield the links that leave the inventory with addresses, although our files have replaced their former definition.
+
+    Whoever removes such a link may expect that definition back. But the next boot would leave the link without addresses.
+    """
+    for name in applied.taken_over:
+        if name in settings.links or name in configured_by_others or name not in now.links:
+            continue
+        owner = heir(name, applied.settings, now)
+        if owner in settings.links:
+            continue
+        former = applied.settings.links[owner]
+        lost = [str(address) for address in former.addresses if address.ip not in settings.declared_addresses]
+        if former.dhcp:
+            lost.append("its address by DHCP")
+        if lost:
+            yield (
+                f"{name} is no longer declared, and has lost its former definition to ours. No file would give {owner}"
+                f" {', '.join(lost)} at the next boot. Keep it declared. To give that up, first run this command with"
+                f" {owner} declared without addresses and DHCP."
+            )
 
 
 def _no_longer_declared(settings: NetworkSettings, now: NetworkState, applied: AppliedState) -> Iterator[str]:

@@ -25,6 +25,7 @@ class AppliedState:
     files: tuple[str, ...] = ()
     settings: NetworkSettings = field(default_factory=NetworkSettings)
     inherited: NetworkSettings = field(default_factory=NetworkSettings)  # the part of them that others configured first
+    taken_over: tuple[str, ...] = ()  # the links that others had configured before they were declared
 
     @property
     def devices(self) -> dict[str, str]:
@@ -37,10 +38,21 @@ class AppliedState:
         return [name for name, link in self.settings.links.items() if link.kind == "ethernet"]
 
 
-def format_applied_state(settings: NetworkSettings, files: Sequence[str], inherited: NetworkSettings) -> str:
+def list_taken_over(settings: NetworkSettings, now: NetworkState, applied: AppliedState) -> tuple[str, ...]:
+    """List the declared links that others had configured first. Only the run that first declares a link can see that."""
+    in_use = {name for _, name in now.configured_links}
+    in_use |= {name for name, link in now.links.items() if link.addresses or link.dynamic or link.master}
+    newly_taken = in_use.difference(applied.settings.links)
+    return tuple(name for name in settings.links if name in applied.taken_over or name in newly_taken)
+
+
+def format_applied_state(
+    settings: NetworkSettings, files: Sequence[str], inherited: NetworkSettings, taken_over: Sequence[str] = ()
+) -> str:
     """Return the content of the state file."""
     dump = partial(TypeAdapter(NetworkSettings).dump_python, mode="json", exclude_defaults=True)
-    return _FORMAT.format_json({"files": list(files), "settings": dump(settings), "inherited": dump(inherited)})
+    fields = {"files": list(files), "settings": dump(settings), "inherited": dump(inherited), "taken_over": list(taken_over)}
+    return _FORMAT.format_json(fields)
 
 
 def parse_applied_state(text: str | None) -> AppliedState:
@@ -54,7 +66,9 @@ def parse_applied_state(text: str | None) -> AppliedState:
     load = TypeAdapter(NetworkSettings).validate_python
     try:
         fields = _FORMAT.parse_json(text, where=APPLIED_STATE_FILE)
-        return AppliedState(tuple(fields["files"]), load(fields["settings"]), load(fields.get("inherited", {})))
+        state = AppliedState(tuple(fields["files"]), load(fields["settings"]), load(fields.get("inherited", {})))
+        # An older file does not say it. Then any NIC may have had a definition.
+        return replace(state, taken_over=tuple(fields.get("taken_over", state.ethernets)))
     except ValueError, KeyError, TypeError:
         raise RefusedError(
             f"{APPLIED_STATE_FILE} is damaged. Put back a copy. Or delete it, and remove by hand the links that you no longer declare."

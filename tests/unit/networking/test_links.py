@@ -106,6 +106,90 @@ def test_the_management_address_survives_a_reboot(hosts: Hosts) -> None:
     assert "unreachable after a reboot" in site.refusal(links)
 
 
+NETPLAN_FILE = "/etc/netplan/50-cloud-init.yaml"
+# For each manager: how a host shows it, and the installer's file for eth1.
+INSTALLED = {
+    "ifupdown": (
+        {"units": IFUPDOWN, "files": "/sbin/ifup"},
+        {"/etc/network/interfaces": "auto eth1\niface eth1 inet static\n  address 10.1.0.11/24\n"},
+    ),
+    "netplan": (
+        {"files": f"/usr/sbin/netplan {NETPLAN_FILE}"},
+        {NETPLAN_FILE: "network: {ethernets: {eth1: {addresses: [10.1.0.11/24]}}}\n"},
+    ),
+    "ifcfg": (
+        {"units": "inactive\n" * 3 + "active\n", "files": "/etc/sysconfig/network-scripts"},
+        {"/etc/sysconfig/network-scripts/ifcfg-eth1": "DEVICE=eth1\nIPADDR=10.1.0.11\n"},
+    ),
+}
+
+
+def declare_eth1(hosts: Hosts, manager: str, before: dict[str, Any] = ETH1_CONFIGURED) -> Site:
+    """Return a host on which eth1 was declared, and has now left the inventory."""
+    sections, files = INSTALLED[manager]
+    site, _ = hosts.create(ETH1_DECLARED, observation(ETH0, before, **sections), observation(ETH0, ETH1_CONFIGURED, **sections))
+    site["n1"].files.update(files)
+    site["n1"].answer("list the files of interfaces(5)")
+    assert site.run(links).ok
+    site.nr.inventory.hosts["n1"].data["networking"] = {}
+    site.changes.clear()
+    return site
+
+
+@pytest.mark.parametrize("manager", INSTALLED)
+def test_a_link_of_others_does_not_leave_with_its_address(hosts: Hosts, manager: str) -> None:
+    """Its definition has left the installer's file. It may go after a run in which it was declared without addresses."""
+    site = declare_eth1(hosts, manager)
+    assert "No file would give eth1 10.1.0.11/24 at the next boot" in site.refusal(links)
+    site["n1"].answer("read the network", observation(ETH0, ETH1, **INSTALLED[manager][0]))
+    for declared in ({"links": {"eth1": {}}}, {}):
+        site.nr.inventory.hosts["n1"].data["networking"] = declared
+        assert site.run(links).ok
+
+
+@pytest.mark.parametrize("manager", ["ifupdown", "netplan"])
+def test_a_link_may_return_to_the_file_of_others(hosts: Hosts, manager: str) -> None:
+    site = declare_eth1(hosts, manager)
+    site["n1"].files.update(INSTALLED[manager][1])
+    assert site.run(links).ok
+
+
+def test_a_link_that_nobody_used_before_may_leave(hosts: Hosts) -> None:
+    assert declare_eth1(hosts, "ifupdown", before=ETH1).run(links).ok
+
+
+BRIDGED = {"br1": {"kind": "bridge", "ports": ["eth1"], "addresses": ["10.1.0.11/24"]}, "eth1": {}}
+
+
+@pytest.mark.parametrize(
+    ("applied", "declared", "reason"),
+    [
+        (BRIDGED, {}, "No file would give br1 10.1.0.11/24"),
+        ({"eth1": {"dhcp": True}}, {}, "No file would give eth1 its address by DHCP"),
+        (BRIDGED, {"br1": {"kind": "bridge"}}, ""),
+        (ETH1_DECLARED["links"], {"br2": {"kind": "bridge", "addresses": ["10.1.0.11/24"]}}, ""),
+        ({"eth9": {"dhcp": True}}, {}, ""),
+    ],
+)
+def test_an_older_state_protects_each_nic(hosts: Hosts, applied: dict[str, Any], declared: dict[str, Any], reason: str) -> None:
+    """It does not say which links others had configured. A port may leave its bridge, an address may move, and a NIC may be gone."""
+    site, _ = hosts.create({"links": declared}, observation(ETH0, ETH1, **INSTALLED["ifupdown"][0]))
+    set_applied(site, {"links": applied}, "/etc/network/interfaces.d/nornir-stack")
+    told = reasons(site.run(links))
+    assert reason in told
+    assert ("No file would give" in told) == bool(reason)
+
+
+def test_netplan_keeps_the_management_address_for_the_next_boot(hosts: Hosts) -> None:
+    """What stays of the installer's definition counts only if it asks for DHCP."""
+    site, _ = hosts.create({}, observation(ETH0, **INSTALLED["netplan"][0]))
+    set_applied(site, {"links": {"eth0": {"addresses": ["10.0.0.11/24"]}}}, "/etc/netplan/90-nornir-stack.yaml")
+    site["n1"].files[NETPLAN_FILE] = "network: {ethernets: {eth0: {dhcp4: no, set-name: eth0}}}\n"
+    assert "unreachable after a reboot" in site.refusal(links)
+    site["n1"].files[NETPLAN_FILE] = "network: {ethernets: {eth0: {dhcp4: yes}}}\n"
+    assert site.run(links).ok
+
+
 @pytest.mark.parametrize(
     ("declared", "state", "reason"),
     [
