@@ -125,15 +125,21 @@ def _refuse(reasons: Sequence[str], node: Node) -> None:
     refuse([f"{node.name}: {reason}" for reason in reasons])
 
 
+def _check_manager(node: Node, backend: Backend, settings: NetworkSettings, now: NetworkState) -> None:
+    """Refuse links that the network manager would not configure."""
+    if blocker := ovs_blocker(backend, settings, now):
+        _refuse([blocker], node)
+    if backend is networkmanager.BACKEND:
+        _refuse(list(networkmanager.boot_blockers(settings, now)), node)
+
+
 def _apply(node: Node, settings: NetworkSettings, now: NetworkState, applied: AppliedState, timeout: float) -> None:
     """Configure the network. `settings` include implicit links, `now` is the state before."""
     if not settings.links and not applied.files:
         return
     check_applicable(settings, now, node.name)
     backend = choose_backend(now, settings.manager, node.name)
-    if blocker := ovs_blocker(backend, settings, now):
-        _refuse([blocker], node)
-    _refuse(list(networkmanager.priority_blockers(settings, now)), node)
+    _check_manager(node, backend, settings, now)
     inherited = inherited_settings(settings, now, applied, backend.route_protocols)
     _refuse([*multipath_blockers(settings, inherited, now), *source_blockers(settings, inherited, now)], node)
     if backend.replaces_rules:
@@ -214,8 +220,7 @@ def render_files(
     `settings` include what is `inherited`.
     """
     files = backend.render(settings, now.datapath, dns_of_links(settings, now), links_without_ipv6(settings, now))
-    options = inherited_options(settings, now, backend.replaced_options) if backend.replaced_options else {}
-    for name, text in options.items():
+    for name, text in inherited_options(settings, now, backend).items():
         path = backend.options_file(name, files)
         if path in files:
             files[path] = with_kept_options(files[path], text)
@@ -358,6 +363,8 @@ def rollback_commands(backend: Backend, settings: NetworkSettings, now: NetworkS
     deleted = _undeclared_devices(settings, now, applied)
     commands += ovs_ports.recreate_bridges([name for name in deleted if name in now.bridges], now)
     existing = [name for name in devices if name in now.links]
+    if backend is networkmanager.BACKEND:  # it would activate any profile of an idle link, even one without autoconnect
+        existing = [name for name in existing if not now.networkmanager.is_idle(name)]
     commands += backend.rollback(list(dict.fromkeys([*existing, *former, *deleted])))
     if not backend.changes_bond_mode:
         commands += bonds.rollback_commands(settings, now)

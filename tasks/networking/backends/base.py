@@ -59,6 +59,8 @@ class Backend:
         replaced_options: Match `SECTION.KEY` of the options that our file of a link replaces. All others are kept. None if the
             manager has no file for each link; then `foreign_config` keeps them.
         options_file: Return the file of a link that has its options.
+        convert_file: Return the former file of a link in the format of ours.
+        device_sections: The sections whose options stay with their device, when its addresses move to another link.
         route_protocols: What the manager's own routes have as protocol in the kernel. It inherits these.
         replaces_rules: True if our files replace the policy rules of others, so that ours must have them too.
         replaces_definitions: True if a declared link leaves the files of others, so that it has none without ours. It may
@@ -78,6 +80,8 @@ class Backend:
     foreign_config: Callable[[Node, NetworkSettings, NetworkState], ForeignConfig] = no_foreign_config
     replaced_options: re.Pattern[str] | None = None
     options_file: Callable[[str, Files], str] = lambda *_: ""
+    convert_file: Callable[[str], str] = lambda text: text
+    device_sections: Collection[str] = ()
     route_protocols: frozenset[str] = frozenset({"static"})
     replaces_rules: bool = False
     replaces_definitions: bool = False

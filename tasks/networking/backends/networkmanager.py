@@ -23,7 +23,7 @@ from nornir_stack.tasks.networking.planning.link_order import (
     rules_of,
 )
 from nornir_stack.tasks.networking.settings import NetworkSettings
-from nornir_stack.tasks.networking.state.observe import NetworkState
+from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from nornir_stack.text import parse_pairs
 
 type Section = tuple[str, Mapping[str, object]]
@@ -36,6 +36,8 @@ _REPLACED = re.compile(
     r"|ipv[46]\.(method|address.*|gateway|dns|dns-search|route\d.*|routes|routing-rule.*)"
     r"|(802-3-)?ethernet\.(mac-address|cloned-mac-address|mtu)|bridge\.(mac-address|stp)|bond\.(mode|miimon)|vlan\..*"
 )
+# These configure the device itself. In the profile of a bridge, they would not reach its port.
+_DEVICE_SECTIONS = ("802-1x", "802-3-ethernet", "bond", "bridge", "dcb", "ethernet", "ethtool", "link", "match", "sriov")
 _PRIORITY = 100  # of our profiles. The default is 0, and a boot activates the highest (nm-settings(5)).
 _NAMESPACE = uuid5(NAMESPACE_DNS, "nornir-stack")
 _ACTIVATE = read_script("networkmanager_apply.sh")
@@ -99,18 +101,31 @@ def connections(settings: NetworkSettings) -> list[str]:
     return sorted(found, key=depth)
 
 
-def priority_blockers(settings: NetworkSettings, now: NetworkState) -> Iterator[str]:
-    """Yield the active profiles of others that the next boot would prefer to ours."""
+def boot_blockers(settings: NetworkSettings, now: NetworkState) -> Iterator[str]:
+    """Yield why the next boot would not activate our profiles: it prefers others, or leaves the NIC alone."""
     for name in settings.links:
-        text = now.link_files.get(name, "")
-        keys = parse_pairs(text.partition("[connection]")[2].partition("\n[")[0], "=")
-        priority = keys.get("autoconnect-priority", "")
-        is_preferred = priority.isdigit() and int(priority) >= _PRIORITY and keys.get("autoconnect") != "false"
-        if is_preferred and not text.startswith(HEADER):
+        state = now.links.get(name, LinkState(name))
+        is_nic = name in now.links and state.kind in {"", "veth"}
+        if is_nic and now.networkmanager.devices.get(name) == "unmanaged":
             yield (
-                f"the next boot would activate the profile '{keys.get('id')}' on {name}, because its priority is {priority}. "
-                f"Run `nmcli connection modify '{keys.get('id')}' connection.autoconnect-priority 0`."
+                f"NetworkManager does not manage {name}. Remove {name} from /etc/network/interfaces or from `unmanaged-devices`,"
+                " and restart NetworkManager. Or choose another manager with 'networking: {manager: NAME}'."
             )
+        keys = {name, (state.permanent_mac or state.mac).upper()} if is_nic else {name}
+        for profile in now.networkmanager.profiles:
+            if profile.priority >= _PRIORITY and keys & profile.matches:
+                yield (
+                    f"the next boot would activate the profile '{profile.name}' on {name}, because its priority is"
+                    f" {profile.priority}. Run `nmcli connection modify {profile.uuid} connection.autoconnect-priority 0`."
+                )
+
+
+def _as_keyfile(text: str) -> str:
+    """Return a profile as a keyfile. Of one in the ifcfg format, that is its firewall zone (nm-settings-ifcfg-rh(5))."""
+    if re.search(r"(?m)^\s*\[", text):
+        return text
+    zone = parse_pairs(text, "=").get("ZONE", "").strip("\"'")
+    return f"[connection]\nzone={zone}\n" if zone else ""
 
 
 def _all_links(settings: NetworkSettings) -> list[tuple[str, Link]]:
@@ -229,6 +244,8 @@ BACKEND = Backend(
     link_of_file=link_of_file,
     replaced_options=_REPLACED,
     options_file=_options_file,
+    convert_file=_as_keyfile,
+    device_sections=_DEVICE_SECTIONS,
     replaces_rules=True,
     changes_bond_mode=True,
 )

@@ -25,7 +25,7 @@ def undeclared_link_blockers(
 ) -> Iterator[str]:
     """Yield the links that leave the inventory with addresses, although our files have replaced their former definition.
 
-    Whoever removes such a link may expect that definition back. But the next boot would leave the link without addresses.
+    An operator who removes such a link may expect that definition back. But the next boot would not configure it.
     """
     for name in applied.taken_over:
         if name in settings.links or name in configured_by_others or name not in now.links:

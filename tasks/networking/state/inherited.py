@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
-from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING, FileContent
+from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING, Backend, FileContent
 from nornir_stack.tasks.networking.backends.registry import active_backends
 from nornir_stack.tasks.networking.link_settings import Link, Route, Rule
 from nornir_stack.tasks.networking.planning.link_order import heir, ip_version, is_outside, master_of, routes_of, rules_of
@@ -198,14 +198,16 @@ def _ip_versions(name: str, settings: NetworkSettings) -> set[int]:
     }
 
 
-def inherited_options(settings: NetworkSettings, now: NetworkState, replaced: re.Pattern[str]) -> dict[str, str]:
+def inherited_options(settings: NetworkSettings, now: NetworkState, backend: Backend) -> dict[str, str]:
     """Return the lines that each link keeps from its former file.
 
     Args:
         settings: The declared network with implicit links.
         now: The current network with the files of its links.
-        replaced: Matches `SECTION.KEY` of the options that our files replace.
+        backend: The host's network manager.
     """
+    if backend.replaced_options is None:
+        return {}
 
     def rank(name: str) -> tuple[bool, bool]:
         """Prefer the link that has the addresses now, and then the one that will have them."""
@@ -213,11 +215,28 @@ def inherited_options(settings: NetworkSettings, now: NetworkState, replaced: re
         return is_port, name not in settings.links or master_of(name, settings) is not None
 
     found: dict[str, str] = {}
+    of_devices: dict[str, str] = {}
     for name in sorted(now.link_files, key=rank):
         owner = heir(name, settings, now)
-        if owner in settings.links and owner not in found:
-            found[owner] = unreplaced_options(now.link_files[name], replaced)
-    return {name: text for name, text in found.items() if text}
+        kept = unreplaced_options(backend.convert_file(now.link_files[name]), backend.replaced_options)
+        if owner == name and owner not in found:
+            found[owner] = kept
+            continue
+        of_devices[name], following = _split_sections(kept, backend.device_sections)
+        found.setdefault(owner, following)
+    options = {name: found.get(name, "") + of_devices.get(name, "") for name in settings.links}
+    return {name: text for name, text in options.items() if text}
+
+
+def _split_sections(text: str, titles: Collection[str]) -> tuple[str, str]:
+    """Return the sections of an ini file that have these titles, and the rest."""
+    chosen, rest = "", ""
+    for block in re.split(r"(?m)^(?=\[)", text):
+        if block.removeprefix("[").partition("]")[0] in titles:
+            chosen += block
+        else:
+            rest += block
+    return chosen, rest
 
 
 def with_kept_options(content: FileContent, kept: str) -> FileContent:

@@ -11,6 +11,7 @@ from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, pars
 from nornir_stack.tasks.networking.link_settings import AnyInterface
 from nornir_stack.tasks.networking.planning.dns import NO_DNS, DnsConfig, parse_dns
 from nornir_stack.tasks.networking.settings import NetworkSettings
+from nornir_stack.tasks.networking.state.networkmanager_state import NetworkManagerState, parse_networkmanager
 from nornir_stack.value_parsers import IPV4, AnyAddress, AnyNetwork
 
 _OBSERVE = read_script("observe.sh")
@@ -87,6 +88,7 @@ class NetworkState:
     link_files: Mapping[str, str] = field(
         default_factory=dict
     )  # the text of the ini or shell file that configures a link. `netdev NAME` creates it
+    networkmanager: NetworkManagerState = field(default_factory=NetworkManagerState)
 
     @property
     def datapath(self) -> str:
@@ -145,6 +147,7 @@ def parse_network(text: str) -> NetworkState:
         configured_links=frozenset(_configured_links(parts["configured_links"], by_index)),
         dns=parse_dns(parts["dns"], by_index),
         link_files=_link_files(parts.get("link_files", ""), by_index),
+        networkmanager=parse_networkmanager(parts.get("networkmanager", "")),
     )
 
 

@@ -89,12 +89,23 @@ for file in /etc/systemd/network/*.netdev; do  # the first file with a name coun
 done
 if systemctl -q is-active NetworkManager 2>/dev/null; then
     nmcli -t -e no -f DEVICE,FILENAME connection show --active | while IFS=: read -r link file; do
-        case $file in /etc/NetworkManager/*) link_file "$link" "$file" ;; esac
+        case $file in /etc/NetworkManager/* | /usr/lib/NetworkManager/*) link_file "$link" "$file" ;; esac
     done
 fi 2>/dev/null
 for file in /etc/sysconfig/network-scripts/ifcfg-*; do
     if [ -e "$file" ]; then link_file "${file#*/ifcfg-}" "$file"; fi
 done
+
+section networkmanager
+if systemctl -q is-active NetworkManager 2>/dev/null; then
+    nmcli -t -e no -f DEVICE,STATE device | sed 's/^/device /'
+    nmcli -t -e no -f UUID,AUTOCONNECT,AUTOCONNECT-PRIORITY,DEVICE,NAME connection show |
+        while IFS=: read -r uuid autoconnect priority link name; do
+            case $autoconnect:$priority:$name in *:*:nornir-stack-*) continue ;; yes:[1-9]*) ;; *) continue ;; esac
+            matches=$(nmcli -e no -g connection.interface-name,802-3-ethernet.mac-address connection show uuid "$uuid" | tr '\n' ' ')
+            printf 'profile %s\t%s\t%s\t%s\n' "$uuid" "$priority" "$link $matches" "$name"
+        done
+fi 2>/dev/null
 
 section tx_checksum_offload_disabled
 if command -v ethtool >/dev/null; then

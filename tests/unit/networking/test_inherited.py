@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.tasks.networking.backends.networkmanager import priority_blockers
 from nornir_stack.tasks.networking.backends.registry import BACKENDS
 from nornir_stack.tasks.networking.links import render_files
 from nornir_stack.tasks.networking.planning.link_order import with_implicit_links
@@ -208,19 +207,6 @@ def test_routes_that_the_inventory_cannot_express() -> None:
     now = replace(NOW, routes=tuple(hops))
     (reason,) = multipath_blockers(CARD, inherited_settings(CARD, now, AppliedState(), STATIC), now)
     assert reason.startswith("the route to 10.50.0.0/16 has several next hops")
-
-
-def test_a_profile_that_a_boot_would_prefer() -> None:
-    """The declared address would be gone after a reboot. Our own profile and one with a lower priority are accepted.
-
-    Source: https://github.com/metal3-io/metal3-dev-env/pull/1062
-    """
-    (own,) = BACKENDS["networkmanager"].render(CARD, "system", {}, ()).values()
-    other = "[connection]\nid=office\nautoconnect-priority={}\n\n[ipv4]\nmethod=manual\n"
-    texts = (own.text, other.format(10), other.format(999))
-    found = [list(priority_blockers(CARD, replace(NOW, link_files={"eth2": text}))) for text in texts]
-    assert [len(reasons) for reasons in found] == [0, 0, 1]
-    assert "the profile 'office' on eth2" in found[2][0]
 
 
 @pytest.mark.parametrize(

@@ -225,7 +225,7 @@ def test_netplan_keeps_the_management_address_for_the_next_boot(hosts: Hosts) ->
         ),
         (
             ETH1_DECLARED,
-            observation(ETH0, ETH1, units=NETWORKMANAGER, link_files="\x1deth1\n[connection]\nautoconnect-priority=999\n"),
+            observation(ETH0, ETH1, units=NETWORKMANAGER, networkmanager="profile 1\t999\teth1\toffice\n"),
             "the next boot would activate the profile",
         ),
     ],
