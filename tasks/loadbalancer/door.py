@@ -18,6 +18,7 @@ lazy from nornir_stack.tasks.loadbalancer.haproxy_runtime import (
 )
 lazy from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus, virtual_ip_problems, virtual_ip_status
 lazy from nornir_stack.tasks.loadbalancer.keepalived_config import require_vrrp_secrets
+lazy from nornir_stack.tasks.loadbalancer.lan_watch import HOOK as LAN_WATCH_HOOK, UNIT as LAN_WATCH_UNIT
 lazy from nornir_stack.tasks.loadbalancer.maintenance_hooks import BALANCER_UPKEEP
 lazy from nornir_stack.tasks.loadbalancer.settings import (
     PEER_PORT as BALANCER_PEER_PORT,

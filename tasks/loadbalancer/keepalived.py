@@ -29,6 +29,7 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
     CONFIG,
     HEADER,
     KEEPALIVED_UNIT,
+    LAN_LOST,
     LOADED,
     RELEASE_SCRIPT,
     VrrpPair,
@@ -39,6 +40,7 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
     render_keepalived,
     same_vrrp_dialect,
 )
+from nornir_stack.tasks.loadbalancer.lan_watch import watch_lan
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, PEER_PORT, LoadBalancer, load_balancers
 from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT, public_route, remove_address
 from nornir_stack.tasks.system.door import get_family, write_drop_in
@@ -54,7 +56,7 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
     """Install and configure keepalived, which shares the virtual IP between load balancers.
 
     keepalived sends VRRP only to the declared peers. It releases the virtual IP as soon as HAProxy does not answer, or if only
-    a peer has backends. A reload keeps the virtual IP where it is.
+    a peer has backends or reaches the LAN of the public virtual IP. A reload keeps the virtual IP where it is.
 
     If the router ID or the secret changes, a standby load balancer stops keepalived until the next run. Otherwise both would
     take the address.
@@ -75,7 +77,8 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
     pair = find_pair(node.name, task.nornir.inventory)
     probe = probe_network(node, pair)
     check_conflicts(pair, probe)
-    text = render_keepalived(pair, probe.interface, _find_public_interface(node, pair))
+    public_interface = _find_public_interface(node, pair)
+    text = render_keepalived(pair, probe.interface, public_interface)
     node.check_replaceable(CONFIG, text, header=HEADER)
     unit = get_family(node).unit("keepalived")
     if pair.peers:
@@ -98,6 +101,7 @@ def keepalived(task: Task, *, join: bool = True) -> Result[str | None]:
     if join and not must_wait:
         _end_own_addresses(node, mine)
         node.run_task(system.service, unit=unit, state="started", enabled=True)
+        watch_lan(node, pair, public_interface)
     return node.result(str(pair.priority))
 
 
@@ -136,6 +140,7 @@ def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpPr
         "peer_port": PEER_PORT,
         "unit": get_family(node).unit("haproxy"),
         "public": bool(mine.public),
+        "lan_lost": LAN_LOST,
     }
     for path in (ALIVE_SCRIPT, RELEASE_SCRIPT):
         write_own_file(node, path, render_template(path.rpartition("/")[2], values), mode="0755")
@@ -174,6 +179,7 @@ class VirtualIpStatus:
         keepalived: Whether keepalived runs.
         haproxy: Whether HAProxy runs.
         peers: The other load balancers with the same virtual IP.
+        has_lost_lan: Whether it leaves the virtual IPs to its peers, because only they reach the LAN.
     """
 
     address: str
@@ -182,6 +188,7 @@ class VirtualIpStatus:
     keepalived: bool
     haproxy: bool
     peers: tuple[str, ...] = ()
+    has_lost_lan: bool = False
 
 
 def virtual_ip_status(task: Task) -> Result[VirtualIpStatus]:
@@ -191,7 +198,7 @@ def virtual_ip_status(task: Task) -> Result[VirtualIpStatus]:
     if node.name not in balancers:
         raise RefusedError(f"{node.name}: this host is not a load balancer. Add --limit loadbalancer.")
     mine = balancers[node.name]
-    running = set(node.read(sh(_STATUS, str(mine.virtual_address), label="read the state of the virtual IP")).lines)
+    running = set(node.read(sh(_STATUS, str(mine.virtual_address), LAN_LOST, label="read the state of the virtual IP")).lines)
     return node.result(
         VirtualIpStatus(
             address=str(mine.virtual_address),
@@ -202,6 +209,7 @@ def virtual_ip_status(task: Task) -> Result[VirtualIpStatus]:
             peers=tuple(
                 name for name, one in balancers.items() if name != node.name and one.virtual_address == mine.virtual_address
             ),
+            has_lost_lan="lan-lost" in running,
         )
     )
 

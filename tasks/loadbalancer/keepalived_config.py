@@ -15,6 +15,7 @@ from nornir_stack.text import parse_lists
 CONFIG = "/etc/keepalived/keepalived.conf"
 KEEPALIVED_UNIT = "keepalived.service"
 LOADED = "/run/nornir-stack-keepalived.loaded"
+LAN_LOST = "/run/nornir-stack-lan-lost"
 ALIVE_SCRIPT = "/usr/local/sbin/haproxy-alive"
 RELEASE_SCRIPT = "/usr/local/sbin/haproxy-release-sessions"
 HEADER = "# Written by nornir_stack"

@@ -39,6 +39,8 @@ FAILOVER_SECONDS = 20.0  # until keepalived takes a free address after its start
 BACKEND_CHECK = "inter 2s fastinter 500ms downinter 1s fall 2 rise 2"
 # keepalived gives up the virtual IP after `fall` failed checks of its HAProxy. The times are seconds.
 KEEPALIVED_CHECK = {"interval": 1, "timeout": 2, "fall": 2, "rise": 2}
+# A load balancer pings the LAN after each `pause`, and acts after `rounds` equal results. Its peers trust a result for `max_age`.
+LAN_CHECK = {"pause": 2, "rounds": 3, "max_age": 10}
 MAX_CONNECTIONS = 4096
 CONNECT_TIMEOUT = "5s"
 IDLE_TIMEOUT = "8h"  # the database server itself closes idle connections after 8 hours (wait_timeout)

@@ -15,6 +15,7 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
     RELEASE_SCRIPT,
     list_public_routes,
 )
+from nornir_stack.tasks.loadbalancer.lan_watch import remove_lan_watch
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, PublicAddress, load_balancers
 from nornir_stack.tasks.system.door import UNIT_FOLDER, drop_in_path, get_family, write_unit_file
 
@@ -50,6 +51,7 @@ def remove_keepalived(node: Node) -> None:
     written = find_text(node, CONFIG)
     if written is None or not written.startswith(HEADER):
         return
+    remove_lan_watch(node)
     unit = get_family(node).unit("keepalived")
     node.change("systemctl", "disable", "--now", unit, idempotent=True)
     for path in (CONFIG, drop_in_path(KEEPALIVED_UNIT), ALIVE_SCRIPT, RELEASE_SCRIPT):

@@ -105,6 +105,35 @@ def test_the_instance_reaches_the_apis_on_another_machine(cloud: Cloud) -> None:
         wait_for_answer(cloud.floating_ip, request, "200")
 
 
+def find_gateway(cloud: Cloud) -> str:
+    """Return the controller that has the router."""
+    script = """
+    chassis=$(ovn-sbctl --no-leader-only --bare --columns=chassis find Port_Binding type=chassisredirect)
+    [ -z "$chassis" ] || ovn-sbctl --no-leader-only --bare --columns=name list Chassis $chassis
+    """
+    return enter(cloud.lab, "control1", script).strip()
+
+
+def test_a_machine_loses_only_the_lan(cloud: Cloud) -> None:
+    """It has the router and the virtual IPs. Both move, and it is a gateway again when its cable is back."""
+    controller = find_gateway(cloud)
+    number = int(controller.removeprefix("control"))
+    move_virtual_ips(cloud, number)
+    start = time.monotonic()
+    enter(cloud.lab, f"host{number}", "ip link set host0 down")
+    try:
+        wait_for(lambda: not enter(cloud.lab, controller, f"ip -o address show to {cloud.virtual_ip}"), 60, "the virtual IPs")
+        wait_for(lambda: find_gateway(cloud) not in {"", controller}, 60, "the router")
+        measured(f"the failover after a lost LAN: {time.monotonic() - start:.0f} s")
+        wait_for_answer(cloud.floating_ip, "hostname", "hello")
+    finally:
+        enter(cloud.lab, f"host{number}", "ip link set host0 up")
+    options = "ovs-vsctl get Open_vSwitch . external_ids:ovn-cms-options"
+    wait_for(lambda: "enable-chassis-as-gw" in enter(cloud.lab, controller, options), 60, "the gateway's return")
+    wait_for_status(cloud, SURVIVES)
+    assert_nothing_is_lost(cloud)
+
+
 def test_it_is_backed_up_and_audited(cloud: Cloud) -> None:
     well(cloud.run(site.backup()))
     well(cloud.run(site.verify_backups()))

@@ -23,6 +23,9 @@ dangerous:
     survivors:
       "find_pair: no refusal: raise UsageError(f'{name}: loadbalancer.keepalived is not set')":
         The only caller, the task keepalived, has skipped such a host before. The check narrows the type.
+  tasks/loadbalancer/lan_watch.py:
+    danger: Decides which answers keep the virtual IPs on a load balancer.
+    tests: [tests/unit/loadbalancer/test_lan_watch.py]
   tasks/loadbalancer/virtual_ip.py:
     danger: Adds and removes the virtual IP of a single load balancer.
     tests: [tests/unit/loadbalancer/test_deploy.py]

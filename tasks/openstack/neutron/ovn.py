@@ -8,9 +8,10 @@ from collections.abc import Mapping, Sequence
 
 from nornir.core.task import Task
 
-from nornir_stack import Node, RefusedError, observe, sh, write_own_file
+from nornir_stack import Node, RefusedError, observe, read_script, sh, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.keys.door import derive_authority, write_host_certificate
+from nornir_stack.tasks.loadbalancer.door import LAN_WATCH_HOOK
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.services.neutron import (
     OVN_CONTROLLER,
@@ -26,7 +27,7 @@ from nornir_stack.tasks.openstack.services.neutron import (
     ovn_remote,
 )
 from nornir_stack.tasks.openstack.services.service import Section
-from nornir_stack.tasks.openstack.topology import CONTROLLER, address_of, cloud_password, get_topology
+from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK, address_of, cloud_password, get_topology
 from nornir_stack.text import format_diff, parse_pairs
 
 AUTHORITY = f"{OVN_FOLDER}/ca.pem"
@@ -43,6 +44,7 @@ _QUERY = json.dumps(
 _READ_CHASSIS = '[ ! -s /etc/openvswitch/conf.db ] || ! command -v ovsdb-tool >/dev/null || ovsdb-tool query "$1"'
 _CHASSIS_ROLE = "ovn-controller"
 _GATEWAY = "enable-chassis-as-gw"
+_GATEWAY_HOOK = "#!/bin/sh\n# Written by nornir_stack.\n" + read_script("ovn_gateway.sh")
 CENTRAL_UNITS = ("ovn-ovsdb-server-nb.service", "ovn-ovsdb-server-sb.service", "ovn-northd.service")
 # Milliseconds. With the default of five seconds, OVN disconnects a busy client, which then reads the whole database again.
 _LISTENER_PROBE = 60000
@@ -87,6 +89,9 @@ def join_chassis(task: Task, *, kernel: bool) -> None:
         options = read_external_ids(node).get("ovn-cms-options", "").split(",")
         wanted["ovn-cms-options"] = ",".join(dict.fromkeys(filter(None, (*options, _GATEWAY))))
     set_external_ids(node, wanted)
+    # Only controllers watch the LAN, and any of them may be the one that still reaches it.
+    if topology.is_redundant and CONTROLLER.matches(task.host) and not (CONTROLLER - NETWORK).resolve(node.inventory):
+        write_own_file(node, LAN_WATCH_HOOK, _GATEWAY_HOOK, mode="0755")
     if task.host.has_parent_group("compute"):
         listen(node, "ovs-vsctl", "manager", "ptcp:6640:127.0.0.1")  # Nova adds the ports of instances there.
     node.run_task(system.service, unit=f"{OVN_HOST}.service", state="started", enabled=True)

@@ -4,7 +4,7 @@ from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import settings_of
 from nornir_stack.tasks.galera.door import HEALTH_SOCKET, MEMBER_UPKEEP
-from nornir_stack.tasks.loadbalancer.door import VIRTUAL_IP_UNITS, LoadBalancer
+from nornir_stack.tasks.loadbalancer.door import LAN_WATCH_UNIT, VIRTUAL_IP_UNITS, LoadBalancer
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS, CLOUD_DB
 from nornir_stack.tasks.openstack.neutron.ovn import CENTRAL_UNITS
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_UNIT
@@ -21,7 +21,7 @@ from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, 
 
 _OPEN_VSWITCH = ("ovsdb-server", "ovs-vswitchd", "openvswitch-switch")
 # They count only where they start at boot. Most come with the package of another service.
-_HELPERS = (*VIRTUAL_IP_UNITS, "ceph-crash", "virtlockd", "iscsid", "tgt", MIGRATION_UNIT)
+_HELPERS = (*VIRTUAL_IP_UNITS, LAN_WATCH_UNIT, "ceph-crash", "virtlockd", "iscsid", "tgt", MIGRATION_UNIT)
 # The part of the cloud that a host cannot serve without the unit. Other units only work in the background.
 _PARTS = {
     redundancy.VIRTUAL_IPS: (*VIRTUAL_IP_UNITS, "haproxy", "keepalived", PROXY_UNIT),

@@ -160,7 +160,7 @@ def host_parts(task: Task, *, down: Mapping[str, Collection[str]] | None = None)
         works[MESSAGES] = MESSAGES not in skipped and rabbitmq_state(task).value.healthy
         works[NETWORKS] = NETWORKS not in skipped and has_ovn(topology) and ovn_state(task).value.healthy
         if topology.is_redundant and not skipped:
-            risks = _controller_risks(node, works)
+            risks = _controller_risks(node, works, has_lost_lan=balancer.has_lost_lan)
     if CLOUD_DB.matches(task.host) and DATABASE not in skipped:
         works[DATABASE] = member_status(task).value.synced
     if CLOUD_CEPH.matches(task.host) and DISKS not in skipped:
@@ -180,8 +180,10 @@ def host_parts(task: Task, *, down: Mapping[str, Collection[str]] | None = None)
     return node.result(HostParts(working, risks, tuple(silent), has_virtual_ip, tuple(ceph_problems)))
 
 
-def _controller_risks(node: Node, works: Mapping[str, bool]) -> dict[str, str]:
+def _controller_risks(node: Node, works: Mapping[str, bool], *, has_lost_lan: bool) -> dict[str, str]:
     risks = {}
+    if has_lost_lan:
+        risks[VIRTUAL_IPS] = f"{node.name} does not reach the LAN"
     if works[MESSAGES] and has_critical_queue(node):
         risks[MESSAGES] = f"a queue would stop without {node.name}"
     if works[NETWORKS] and has_router_without_standby(node):

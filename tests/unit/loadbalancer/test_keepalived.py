@@ -142,6 +142,7 @@ def test_no_virtual_ip_without_the_own_address(present: str, code: int) -> None:
 
 def run_alive_check(programs: str) -> int:
     values = {"own": "10.0.0.21", "stats_socket": "/run/haproxy/admin.sock", "peers": ["10.0.0.22"], "peer_port": 8406}
+    values["public"] = ""
     return subprocess.run(["sh", "-c", programs + render_template("haproxy-alive", values)], check=False).returncode
 
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
 
 from nornir_stack import bind, hosts, survey
+from nornir_stack.tasks.loadbalancer.door import VirtualIpStatus
 from nornir_stack.tasks.openstack.status import redundancy
 from nornir_stack.tasks.openstack.status.redundancy import (
     DATABASE,
@@ -41,6 +43,9 @@ def set_state(monkeypatch: pytest.MonkeyPatch, reader: str, state: object) -> No
     monkeypatch.setattr(redundancy, reader, lambda _: SimpleNamespace(value=state))
 
 
+OWNER = VirtualIpStatus("10.77.32.10", shared=True, has_address=True, keepalived=True, haproxy=True)
+
+
 @pytest.fixture
 def machines() -> int:
     return 3
@@ -52,7 +57,7 @@ def site(tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch, mach
     site = scripted(open_cloud(tmp_path, machines))
     layout = get_layout(site.nr.inventory)
     set_state(monkeypatch, "ring_status", RingState({kind: Ring("", layout.ring_devices(kind)) for kind in SERVERS}))
-    set_state(monkeypatch, "virtual_ip_status", SimpleNamespace(has_address=True, haproxy=True, keepalived=True, shared=True))
+    set_state(monkeypatch, "virtual_ip_status", OWNER)
     set_state(monkeypatch, "backend_status", with_drained("web1"))
     set_state(monkeypatch, "member_status", SimpleNamespace(synced=True))
     set_state(monkeypatch, "rabbitmq_state", SimpleNamespace(healthy=True))
@@ -80,6 +85,11 @@ def test_a_single_copy_is_a_risk_only_on_several_machines(site: Site, part: str,
 def test_a_drained_member_is_a_risk(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     set_state(monkeypatch, "backend_status", with_drained("control3"))
     assert read_parts(site).risks == {DATABASE: "control3 is still drained"}
+
+
+def test_a_controller_without_the_lan_is_a_risk(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_state(monkeypatch, "virtual_ip_status", replace(OWNER, has_address=False, has_lost_lan=True))
+    assert read_parts(site).risks == {redundancy.VIRTUAL_IPS: "control1 does not reach the LAN"}
 
 
 def test_rings_that_have_not_grown_are_a_risk(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,6 +10,7 @@ import pytest
 
 from nornir_stack import Node, bind, hosts
 from nornir_stack.tasks import system
+from nornir_stack.tasks.loadbalancer.door import LAN_WATCH_HOOK
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
 from nornir_stack.tasks.openstack.neutron import ovn
 from nornir_stack.tasks.openstack.neutron.agents import network_node
@@ -17,9 +18,13 @@ from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, brid
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import open_ovn_databases
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF, NEUTRON_CONF, OVS_AGENT
 from tests.unit.openstack.cloud_hosts import Units, cloud_fleet, unit_changes
-from tests.unit.scripted import Reply
+from tests.unit.script_shell import Shell
+from tests.unit.scripted import Reply, reasons
+from tests.unit.site.three_machines import open_cloud
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from nornir.core.task import Task
 
     from nornir_stack import Command, Result
@@ -200,3 +205,38 @@ def test_the_probe_of_controllers_is_set_only_if_it_differs(scripted: Script, pr
     site["c1"].answer("get connection", present)
     assert site.run(probe, on=C1).ok
     assert len(site.changes) == changes
+
+
+@pytest.mark.parametrize(
+    ("event", "present", "wanted"),
+    [
+        ("lost", "enable-chassis-as-gw", '""'),
+        ("lost", '"availability-zones=a:b,enable-chassis-as-gw"', '"availability-zones=a:b"'),
+        ("lost", '""', None),
+        ("back", '""', '"enable-chassis-as-gw"'),
+        ("back", '"availability-zones=a:b"', '"availability-zones=a:b,enable-chassis-as-gw"'),
+        ("back", "enable-chassis-as-gw", None),
+    ],
+)
+def test_a_host_without_the_lan_is_no_gateway(tmp_path: Path, event: str, present: str, wanted: str | None) -> None:
+    """Neutron 26 schedules its routers again when this option changes (ChassisEvent in ovsdb_monitor.py). Other options stay."""
+    shell = Shell(tmp_path)
+    shell.replace("ovs-vsctl", f"echo '{present}'")
+    assert shell.run(ovn._GATEWAY_HOOK, event).returncode == 0
+    assert [call.partition("ovn-cms-options=")[2] for call in shell.calls(" set ")] == ([wanted] if wanted else [])
+    shell.replace("ovs-vsctl", "exit 1")
+    assert shell.run(ovn._GATEWAY_HOOK, event).returncode == 1
+
+
+@pytest.mark.parametrize(("machines", "gateways", "has_hook"), [(3, 3, True), (3, 1, False), (1, 1, False)])
+def test_a_gateway_steps_back_only_for_another(
+    scripted: Script, tmp_path: Path, machines: int, gateways: int, has_hook: bool
+) -> None:
+    nr = open_cloud(tmp_path, machines)
+    for number in range(1, gateways + 1):
+        nr.inventory.hosts[f"control{number}"].groups.append(nr.inventory.groups["network"])
+    site = scripted(nr)
+    Units(site["control1"])
+    Database(site["control1"], "ovs-vsctl")
+    assert reasons(site.run(bind(ovn.join_chassis, kernel=True), on=hosts("control1"))) == ""
+    assert (LAN_WATCH_HOOK in site["control1"].files) == has_hook
