@@ -21,6 +21,9 @@ DATABASE_FOLDER = f"{WORK}/databases"
 OLD_SYSTEM = "/var/backups/before-restore"
 _COPIES = f"{WORK}/copies"
 SYSTEM_PATHS = ("/etc", "/var/lib/ovn")  # a restore builds OVN's databases from those of Neutron
+# Options of tar for the files of services. With the time of today, a service that runs already counts as older than its files, and
+# is restarted. The copies of Swift's databases go to the places of their originals.
+IN_PLACE = ("--touch", rf"--transform=s,^{_COPIES.lstrip('/')}/\(.\),\1,")
 _SAVE = read_script("save_files.sh")
 _COPY_DATABASES = read_script("copy_databases.sh")
 _UNPACK = read_script("unpack.sh")
@@ -65,9 +68,7 @@ def restore_files(task: Task, *, parts: Mapping[str, str]) -> None:
         _unpack(node, old_system, OLD_SYSTEM, description=f"unpack the old /etc to {OLD_SYSTEM}")
     if files := parts.get(FILES + node.name):
         system.packages(task, present=service_files(task.nornir.inventory, task.host).packages, no_start=True)
-        # With the time of today, a service that runs already counts as older than its files, and is restarted.
-        options = ("--touch", rf"--transform=s,^{_COPIES.lstrip('/')}/\(.\),\1,")
-        _unpack(node, files, "/", *options, description="restore the files of the services")
+        _unpack(node, files, "/", *IN_PLACE, description="restore the files of the services")
         node.run_task(remove_work_folder)
 
 

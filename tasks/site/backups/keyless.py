@@ -12,7 +12,7 @@ from nornir_stack import Node, Run, Selector, bind, has_file, hosts, read_script
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.door import service_files
 from nornir_stack.tasks.site.backups.catalog import FILES, PACKED, SYSTEM, Identity, locate
-from nornir_stack.tasks.site.backups.files import OLD_SYSTEM, SYSTEM_PATHS, WORK, remove_work_folder
+from nornir_stack.tasks.site.backups.files import IN_PLACE, OLD_SYSTEM, SYSTEM_PATHS, WORK, remove_work_folder
 from nornir_stack.tasks.site.backups.relay import copy_from
 from nornir_stack.tasks.site.backups.store import KEYLESS_HOSTS, SSH_FOLDER, run_restic
 from nornir_stack.tasks.storage.door import DAY_SECONDS
@@ -131,7 +131,7 @@ def unpack_archives(task: Task, *, parts: Mapping[str, str]) -> None:
         _unpack(node, SYSTEM, OLD_SYSTEM, description=f"unpack the old /etc to {OLD_SYSTEM}")
     if FILES in found:
         system.packages(task, present=service_files(node.inventory, task.host).packages, no_start=True)
-        _unpack(node, FILES, "/", "--touch", description="restore the files of the services")
+        _unpack(node, FILES, "/", *IN_PLACE, description="restore the files of the services")
 
 
 def _unpack(node: Node, kind: str, folder: str, *options: str, description: str) -> None:

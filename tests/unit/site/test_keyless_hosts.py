@@ -1,6 +1,7 @@
 """A host that is only a compute node gets nothing that opens the store. store_on_loopback.py moves its files with restic and tar."""
 
 import json
+import os
 import subprocess
 import tarfile
 from dataclasses import replace
@@ -9,24 +10,26 @@ from pathlib import Path
 
 import pytest
 
-from nornir_stack import Node, chain, hosts
+from nornir_stack import Chain, Node, Stage, chain, hosts, testing
 from nornir_stack.secret import reveal
 from nornir_stack.tasks import site
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.site.backups import keyless
 from nornir_stack.tasks.site.backups.catalog import parse_backups
-from nornir_stack.tasks.site.backups.files import OLD_SYSTEM
+from nornir_stack.tasks.site.backups.files import IN_PLACE, OLD_SYSTEM
 from nornir_stack.tasks.site.backups.host_state import RESTORE_MARKER
+from nornir_stack.tasks.site.backups.relay import copy_from
 from nornir_stack.tasks.site.backups.restore_plan import missing_host_warnings, with_earlier_systems
 from nornir_stack.tasks.site.backups.store import SSH_FOLDER, read_backups
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
+from nornir_stack.tasks.site.settings import RELAY_PIECE_BYTES
 from nornir_stack.tasks.system.software.packages import packages
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import Reply, reasons
 from tests.unit.site import test_backup, test_restore
 from tests.unit.site.scripted_site import MANIFEST, NEW, OLD, PARTS, READ_HOST, SavedCloud, snapshots
 
-new_cloud = test_backup.new_cloud
+new_cloud, ssh_host = test_backup.new_cloud, testing.ssh_host
 ARCHIVE, UUID = b"\x00the files of a node\xff", "5b0c3f0e-6f53-4d0c-9d3a-1c2f4e5a6b7c"
 PACKED, TREES = ("packed-system:node", "packed-files:node"), ("system:node", "files:node")
 
@@ -141,6 +144,7 @@ def test_a_node_gets_its_files_back(restored, parts, path):
     assert exports == [(f"{OLD.label}/{part}", path) for part in parts]
     assert received(cloud, "node") == 2 * ARCHIVE
     assert [command.argv[4] for command in cloud.site["node"].commands("tar -x")] == [OLD_SYSTEM, "/"]
+    assert cloud.site["node"].commands("tar -x")[-1].argv[-2:] == IN_PLACE
     assert cloud.changes(": delete ") == ["host1: delete the archives", f"node: delete {OLD_SYSTEM}{SSH_FOLDER}"]
     assert COMPUTE_ID not in cloud.site["node"].files
 
@@ -182,6 +186,25 @@ def test_packing_fails_without_room_and_after_an_error_of_tar(tmp_path, monkeypa
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     assert pack(tmp_path / "out/files.tar", "", tmp_path / program).returncode == 1
     assert not (tmp_path / "out/files.tar").exists()
+
+
+def test_the_dry_run_of_a_restore_copies_nothing(restored):
+    cloud = restored(PACKED)
+    report = cloud.site.run(site.restore(), dry_run=True)
+    assert report.exit_code == 3, reasons(report)
+    assert cloud.site["host1"].commands("read a piece of") == []
+
+
+def test_a_file_travels_in_pieces_over_ssh(ssh_host, tmp_path):
+    source, target = tmp_path / "source", tmp_path / "incoming/target"
+    source.write_bytes(os.urandom(RELAY_PIECE_BYTES + 1))
+
+    def copy(task):
+        copy_from(Node(task), "host1", str(source), str(target))
+
+    report = Chain("copy", Stage("copy", [copy], hosts("host1"))).run(ssh_host.nr)
+    assert report.ok, reasons(report)
+    assert target.read_bytes() == source.read_bytes()
 
 
 def test_a_node_that_has_survived_keeps_its_files(restored):
