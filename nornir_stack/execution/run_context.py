@@ -141,15 +141,21 @@ class RunContext:
         wanted = [name for name in dict.fromkeys([*wanted, *witnesses]) if name not in self.locked_hosts]
         end = time.monotonic() + self.lock_timeout
         reported = ""
+        asked = wanted
         while wanted:
-            self.lock_attempts |= dict.fromkeys(wanted)
-            answers = self.runner.map(wanted, lambda host: self.placement.lock(host, self.nr.config, self.owner))
-            todo = [name for name in wanted if answers.get(name) != ""]
-            if not todo:
+            self.lock_attempts |= dict.fromkeys(asked)
+            answers = self.runner.map(asked, lambda host: self.placement.lock(host, self.nr.config, self.owner))
+            todo = [name for name in asked if answers.get(name) != ""]
+            if not todo and asked == wanted:
                 self.locked_hosts.update(wanted)
                 return
+            if not todo:
+                asked = wanted
+                continue
             # Take all or none. Two runs that kept a part each would wait for each other.
-            self._unlock_hosts([name for name in wanted if name not in todo])
+            self._unlock_hosts([name for name in asked if name not in todo])
+            # Wait at one host. Another one may have rebooted for the other run, which fails if it finds that lock taken.
+            asked = todo[:1]
             holder = answers.get(todo[0], "an unknown run, since the host did not answer")
             if self.is_stopping:
                 raise CancelledError(f"The run was interrupted while {todo[0]} was locked by {holder}.")
@@ -177,12 +183,16 @@ class RunContext:
         self.group_locks.lock_for_turns(batch, lambda: self.is_stopping)
 
     def _try_locks(self, names: Sequence[str]) -> bool:
-        """Lock hosts. Return whether all were free. One that does not answer may be rebooting for another run."""
+        """Lock hosts. Return whether no other run can have one of them.
+
+        A host that does not answer may be rebooting for another run. A login without root does not see the locks of other users.
+        """
         try:
             self.lock_at_once(names)
         except LockedError:
             return False
-        return bool(names) and all(get_open_shell(self.nr.inventory.hosts[name]) for name in names)
+        shells = [get_open_shell(self.nr.inventory.hosts[name]) for name in names]
+        return bool(shells) and all(shell and shell.root for shell in shells)
 
     def unlock(self) -> None:
         """Release all locks of this run."""

@@ -151,6 +151,35 @@ def test_a_silent_host_may_be_rebooting_for_the_other_run(site):
         assert "locked by a colleague" in reasons(site.run(restart, on=hosts("a1"), wait=0))
 
 
+def test_a_login_without_root_respects_the_lock_of_a_colleague(site, monkeypatch):
+    """Each of them has other lock files on the hosts."""
+    monkeypatch.setattr("tests.unit.scripted._Shell.root", False)
+    with (
+        locks.inventory_lock(site.nr.inventory, "a colleague", 0, lambda: False),
+        pytest.raises(LockedError, match="colleague"),
+    ):
+        site.run(change, on=hosts("db1"), wait=0)
+
+
+def test_a_waiting_run_stays_away_from_a_host_that_has_rebooted(site, owners, monkeypatch):
+    """The other run is about to lock db1 again. In the end, the waiting run has all its hosts."""
+    owners["lb1"] = "a colleague"
+    attempts, lock = [], locks.lock_host
+
+    def count(host, config, who):
+        attempts.append(host.name)
+        if host.name == "lb1" and attempts.count("lb1") == 4:
+            assert attempts.count("db1") == 1
+            del owners["lb1"]
+        return lock(host, config, who)
+
+    def list_locked(task):
+        return Node(task).result(set(owners))
+
+    monkeypatch.setattr(locks, "lock_host", count)
+    assert site.run(list_locked, on=hosts("db1"), wait=3600).value(list_locked, "db1") >= {"db1", "lb1"}
+
+
 def test_two_runs_do_not_interrupt_one_group(site):
     """Each would count on the host of the other."""
     with other_run(site, restart, "a1"):
