@@ -15,7 +15,7 @@ if [ "$names" ]; then
         # Older packages list a file of /usr/lib in /lib.
         # shellcheck disable=SC2086  # a package in each line
         { list_files $names 2>/dev/null; grep -Hs ' /' /proc/[0-9]*/maps; } |
-            awk 'NF == 1 { files[$1]; files["/usr" $1] } $6 in files { sub(/:.*/, ""); if (!seen[$0]++) print }'
+            awk 'NF == 1 { files[$1]; files["/usr" $1] } $2 ~ /x/ && $6 in files { sub(/:.*/, ""); if (!seen[$0]++) print }'
         if printf '%s\n' "$names" | grep -qE '^(lib)?python3'; then list_python_maps; fi
     } | name_services
 fi

@@ -2,7 +2,7 @@
 
 import os
 import subprocess
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -25,21 +25,24 @@ PROGRAMS = {
 
 @pytest.fixture
 def probe(tmp_path):
-    """Run the probe on a host with one process. It has the start time of this one."""
+    """Run the probe on a host with one process. It has started two days ago, a second after the boot."""
     process = tmp_path / "proc/7"
     for folder in (process, tmp_path / "var/log", tmp_path / "programs"):
         folder.mkdir(parents=True)
-    for name in ("self", "stat"):
-        (tmp_path / "proc" / name).symlink_to(f"/proc/{name}")
+    (tmp_path / "proc/self").symlink_to("/proc/self")
+    (tmp_path / "proc/stat").write_text(f"btime {(datetime.now(UTC) - timedelta(days=2)).timestamp():.0f}\n")
     for name, script in PROGRAMS.items():
         (tmp_path / "programs" / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / "programs" / name).chmod(0o755)
 
-    def run(file, cgroup="system.slice/web.service", *, log="", name="web", terminal=0, is_contained=False):
+    def run(
+        file, cgroup="system.slice/web.service", *, log="", name="web", terminal=0, is_contained=False, mode="r-xp", parent=1
+    ):
         fields = Path("/proc/self/stat").read_text().rpartition(") ")[2].split()
-        fields[4] = str(terminal)
+        fields[4], fields[19] = str(terminal), "100"
+        (process / "status").write_text(f"PPid:\t{parent}\n")
         (process / "stat").write_text(f"7 ({name}) {' '.join(fields)}\n")
-        (process / "maps").write_text(f"7f00-7f10 r-xp 00000000 08:01 12   {file}\n")
+        (process / "maps").write_text(f"7f00-7f10 {mode} 00000000 08:01 12   {file}\n")
         (process / "cgroup").write_text(f"0::/{cgroup}\n")
         if not is_contained:
             (process / "ns").symlink_to(f"/proc/{os.getpid()}/ns")
@@ -67,15 +70,27 @@ def test_only_services_and_vms_count(probe, cgroup, is_contained, services):
     assert probe(f"{LIBRARY} (deleted)", cgroup, is_contained=is_contained)["stale-services"] == services
 
 
+@pytest.mark.parametrize(("parent", "services"), [(1, ["ssh.service"]), (15, [])])
+def test_a_login_is_not_the_service_of_sshd(probe, parent, services):
+    """Our own login outlives an update of OpenSSH."""
+    assert probe(f"{LIBRARY} (deleted)", "system.slice/ssh.service", parent=parent)["stale-services"] == services
+
+
+def test_replaced_data_is_not_old_code(probe):
+    sections = probe(f"{LIBRARY} (deleted)", mode="r--s")
+    assert sections["stale-services"] == sections["users-of-updates"] == []
+
+
 @pytest.mark.parametrize(
     ("file", "line", "days", "services"),
     [
-        ("/usr/bin/python3.13", "{:%F %T} upgrade python3-oslo.db:all 1 2", 1, ["web.service"]),
-        ("/usr/lib/libpython3.13.so.1.0", "{:%F %T} upgrade libpython3.13-stdlib:amd64 1 2", 1, ["web.service"]),
-        ("/usr/bin/python3.9", "{:%FT%T%z} SUBDEBUG Upgraded: python3-six-1.noarch", 1, ["web.service"]),
-        ("/usr/bin/python3.13", "{:%F %T} upgrade python3-oslo.db:all 1 2", -1, []),
-        ("/usr/bin/python3.13", "{:%F %T} install python3-oslo.db:all <none> 2", 1, []),
-        (LIBRARY, "{:%F %T} upgrade python3-oslo.db:all 1 2", 1, []),
+        ("/usr/bin/python3.13", "{:%F %T} upgrade python3-oslo.db:all 1 2", -1, ["web.service"]),
+        ("/usr/lib/libpython3.13.so.1.0", "{:%F %T} upgrade libpython3.13-stdlib:amd64 1 2", -1, ["web.service"]),
+        ("/usr/bin/python3.9", "{:%FT%T%z} SUBDEBUG Upgraded: python3-six-1.noarch", -1, ["web.service"]),
+        ("/usr/bin/python3.13", "{:%F %T} upgrade python3-oslo.db:all 1 2", -3, []),
+        ("/usr/bin/python3.13", "{:%F %T} upgrade python3-oslo.db:all 1 2", 1, []),  # in another time zone
+        ("/usr/bin/python3.13", "{:%F %T} install python3-oslo.db:all <none> 2", -1, []),
+        (LIBRARY, "{:%F %T} upgrade python3-oslo.db:all 1 2", -1, []),
     ],
 )
 def test_python_is_old_after_an_update_of_its_modules(probe, file, line, days, services):

@@ -6,6 +6,8 @@
 name_services() {
     while read -r maps; do
         [ "${maps%/maps}/ns/pid" -ef /proc/self/ns/pid ] || continue
+        # Without pam_systemd, logins stay in the service of sshd, also ours. Only the listener is a child of init.
+        if grep -qsE '/sshd?\.service' "${maps%/maps}/cgroup" && ! grep -qs '^PPid:.1$' "${maps%/maps}/status"; then continue; fi
         sed -n -e 's|.*/machine-qemu.*|qemu|p' -e '/user@[0-9]*\.service/d' -e 's|.*/\([^/]*\.service\).*|\1|p' \
             "${maps%/maps}/cgroup" 2>/dev/null
     done | sort -u | while read -r unit; do
@@ -18,7 +20,10 @@ list_old_python_maps() {
     updated=$(cat /var/log/dpkg.log.1 /var/log/dpkg.log /var/log/dnf.rpm.log 2>/dev/null |
         sed -n -e 's/ upgrade \(lib\)\{0,1\}python3.*//p' -e 's/ [A-Z]* Upgraded: python3.*//p' | tail -n 1)
     [ "$updated" ] || return 0
-    since_boot=$(($(date -d "$updated" +%s) - $(sed -n 's/^btime //p' /proc/stat)))
+    updated=$(date -d "$updated" +%s) || return 0
+    # dpkg writes local times. After a change of the time zone or the clock, no restart could be later than that.
+    [ "$updated" -le "$(date +%s)" ] || return 0
+    since_boot=$((updated - $(sed -n 's/^btime //p' /proc/stat)))
     for maps in $(list_python_maps); do
         # Field 22 is the start, in hundredths of a second. Both clocks are rounded down to seconds.
         started=$(sed 's/.*) //' "${maps%/maps}/stat" 2>/dev/null | cut -d ' ' -f 20)
@@ -26,6 +31,7 @@ list_old_python_maps() {
     done
 }
 {
-    grep -lsE ' /(usr/)?(lib|bin|sbin)[^ ]* \(deleted\)$' /proc/[0-9]*/maps
+    # Only code counts. Services also map data that is often rebuilt, such as locales and the index of the kernel's modules.
+    grep -lsE '^[^ ]* ..x. .* /(usr/)?(lib|bin|sbin)[^ ]* \(deleted\)$' /proc/[0-9]*/maps
     list_old_python_maps
 } | name_services
