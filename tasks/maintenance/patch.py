@@ -3,7 +3,20 @@
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
-from nornir_stack import Chain, Cluster, OpenStackClient, Result, Run, Stage, Survey, chain, hosts, role, shell_hosts
+from nornir_stack import (
+    Chain,
+    Cluster,
+    LibvirtClient,
+    OpenStackClient,
+    Result,
+    Run,
+    Stage,
+    Survey,
+    chain,
+    hosts,
+    role,
+    shell_hosts,
+)
 from nornir_stack.tasks.maintenance.outage.note import Outage, read_note
 from nornir_stack.tasks.maintenance.patching.leftovers import leftover_warnings, read_leftovers
 from nornir_stack.tasks.maintenance.patching.plan import (
@@ -106,8 +119,9 @@ def _patch_all(
 
     if old_vms := [host for host, state in pending.items() if state.has_fixed_kernel]:
         hypervisors = {machine_of(run.inventory, vm) for vm in old_vms}
-        run.stage("boot loaders", [replace_fixed_kernels], hosts(*sorted(hypervisors)))
-        run.stage("time services", [time_service], hosts(*old_vms))
+        boot_loaders = Stage("boot loaders", [replace_fixed_kernels], hosts(*sorted(hypervisors)))
+        time_services = Stage("time services", [time_service], hosts(*old_vms))
+        run.include(Chain("VMs with a fixed kernel", boot_loaders, time_services, needs=[LibvirtClient]))
     compute_nodes = _patch_hosts(run, {host: pending[host] for host in order}, survey, clusters, reboot=may_reboot)
     machines = [host for host, state in pending.items() if may_reboot and state.needs_outage]
     stoppable = [host for host in pending if f"{host}:instances" in accept]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from types import CodeType, FunctionType, ModuleType
+from types import CodeType, FunctionType, LazyImportType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 from nornir_stack.connections.client import Client
@@ -53,6 +53,8 @@ def _names_in_code(function: FunctionType) -> Iterator[object]:
         todo += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
     for name in names:
         value = function.__globals__.get(name)
+        if isinstance(value, LazyImportType):  # unless an earlier test has used the name
+            value = value.resolve()
         if isinstance(value, ModuleType):
             yield from _names_in_module(value, names)
         else:

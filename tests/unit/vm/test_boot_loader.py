@@ -2,6 +2,7 @@
 
 import pytest
 
+from nornir_stack import LibvirtClient
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.vm.disks.boot_loader import replace_fixed_kernels
 from nornir_stack.tasks.vm.libvirt_xml.domain import boot_files
@@ -41,6 +42,14 @@ def test_a_patch_starts_the_vm_anew_with_a_boot_loader(site, hv1):
     assert hv1.calls == ["shutdown vm1", "create vm1"]
     (started_from,) = boot_files(hv1.vm().XMLDesc())
     assert started_from.startswith("/pool/boot-loader-")
+
+
+def test_only_the_patch_of_such_a_vm_needs_the_module_of_libvirt(site, hv1, monkeypatch):
+    patchable(site, hv1)
+    monkeypatch.setattr(LibvirtClient, "modules", ("no_such_module",))
+    assert reasons(site.run(patch(nodes=["hv1"]))) == ""
+    assert "nornir-stack[libvirt]" in reasons(site.run(patch()))
+    assert site.changes == []
 
 
 def test_a_vm_that_does_not_shut_down_is_not_switched_off(site, hv1):
