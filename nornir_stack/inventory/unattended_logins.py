@@ -17,7 +17,7 @@ from nornir.core import Nornir
 from nornir.core.inventory import Host, Inventory
 
 from nornir_stack.connections import get_open_shell, try_new_login
-from nornir_stack.errors import AuthenticationError, NornirStackError, SecretError, UsageError
+from nornir_stack.errors import AuthenticationError, HostKeyError, NornirStackError, SecretError, UsageError
 from nornir_stack.inventory.loader import load
 from nornir_stack.text import shorten_list
 
@@ -104,7 +104,7 @@ def print_trial() -> None:
         errors = list(threads.map(lambda host: _try_login(nr, host), hosts))
     trial = LoginTrial()
     for host, error in zip(hosts, errors, strict=True):
-        if isinstance(error, (AuthenticationError, SecretError)):
+        if isinstance(error, (AuthenticationError, HostKeyError, SecretError)):
             trial.refused[host.name] = str(error)
         elif error:
             trial.unreached.append(host.name)

@@ -344,6 +344,20 @@ def test_no_job_whose_login_needs_an_agent(crontabs, tmp_path, monkeypatch, caps
     assert "does not reach web1" in capsys.readouterr().out
 
 
+def test_no_job_that_does_not_know_the_host_key(crontabs, tmp_path, monkeypatch, capsys):
+    """The host answers, so waiting does not help."""
+    (tmp_path / "inventory/defaults.yaml").write_text("data: {schedule: {mail_to: []}}\n")
+    (tmp_path / "no_hosts").touch()
+    monkeypatch.delenv("SUDO_USER", raising=False)
+    with serving(tmp_path) as server:
+        options = {"ssh": {"extras": server.extras(known_hosts=str(tmp_path / "no_hosts"))}}
+        host = {"hostname": "127.0.0.1", "port": server.port, "username": USER, "connection_options": options}
+        (tmp_path / "inventory/hosts.yaml").write_text(json.dumps({"web1": host}))
+        assert main(["schedule", "install"]) == 2
+    assert "the host key is not trusted" in capsys.readouterr().err
+    assert not list(crontabs.iterdir())
+
+
 def test_a_machine_without_cron(crontabs: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """A minimal Debian in a container has neither systemd nor cron. The error names the package."""
     crontabs.rmdir()
