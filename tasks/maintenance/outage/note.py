@@ -8,11 +8,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
+from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, join_words
 from nornir_stack.inventory import KEY_ADVICE, environment_secrets, logged_in_hosts, try_unattended_logins
 from nornir_stack.stored_formats import StoredFormat
+from nornir_stack.tasks.maintenance.roles import upkeep_of
 
 NOTE_FILE = "/var/lib/nornir-stack/outage.json"
 _FORMAT = StoredFormat("the note of an outage")
@@ -96,7 +98,7 @@ def write_note(task: Task, *, outage: Outage) -> None:
     node.write_file(NOTE_FILE, _FORMAT.format_json(asdict(outage)))
 
 
-def resume_at_boot(task: Task) -> None:
+def resume_at_boot(task: Task, *, outage: Outage) -> None:
     """Let this machine run maintenance.resume at its next boot: with this installation and inventory, as this user.
 
     Raises:
@@ -116,7 +118,7 @@ def resume_at_boot(task: Task) -> None:
             " Use file:PATH or cmd:COMMAND for these secrets, or run maintenance.patch on another machine."
         )
     path, user = Path(inventory).absolute(), getpass.getuser()
-    trial = try_unattended_logins(path, logged_in_hosts(task.nornir.inventory), user=user, folder=Path.cwd())
+    trial = try_unattended_logins(path, _list_needed_logins(task.nornir.inventory, outage), user=user, folder=Path.cwd())
     if trial.refused:
         raise RefusedError(
             f"{node.name} continues after its reboot without an SSH agent, and then {trial.describe_refusals()}"
@@ -127,6 +129,12 @@ def resume_at_boot(task: Task) -> None:
     text = _UNIT_TEXT.format(user=user, folder=Path.cwd(), command=command)
     node.write_file(UNIT_FILE, text.replace("%", "%%"))  # systemd.unit(5), specifiers
     node.change("systemctl", "enable", "--", UNIT, idempotent=True)
+
+
+def _list_needed_logins(inventory: Inventory, outage: Outage) -> list[str]:
+    """List the hosts that stop, and those of the cloud and the clusters. The way back does not need the others."""
+    stopping = {*outage.hosts, *outage.instance_hosts}
+    return [name for name in logged_in_hosts(inventory) if name in stopping or upkeep_of(inventory.hosts[name])]
 
 
 def find_program() -> str:

@@ -50,7 +50,7 @@ def leave_note(run: Run, outage: Outage, *, is_this_machine: bool) -> None:
     """Store on the machine what is about to stop, so that any later run can start it all again."""
     machine = hosts(outage.machine)
     if is_this_machine:
-        run.stage("continue at boot", [resume_at_boot], machine)
+        run.stage("continue at boot", [bind(resume_at_boot, outage=outage)], machine)
     run.stage("write note", [bind(write_note, outage=outage)], machine)
 
 

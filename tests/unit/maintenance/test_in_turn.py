@@ -133,7 +133,7 @@ class Machines:
         use(enable_node, note_task("enable"))
         use(stop_instances, lambda task, **_: note_task("stop instances")(task))
         use(start_instances, lambda task, **_: note_task("start instances")(task))
-        use(resume_at_boot, note_task("continue at boot"))
+        use(resume_at_boot, lambda task, **_: note_task("continue at boot")(task))
         use(release_virtual_ip, partial(note_step, "release"))
         use(share_virtual_ip, partial(note_step, "share"))
         use(return_to_service, partial(note_step, "undrain"))

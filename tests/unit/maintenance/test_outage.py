@@ -308,10 +308,17 @@ def test_nothing_stops_if_the_unit_could_not_read_a_secret(scripted: Script, mon
 
 
 def test_nothing_stops_if_the_unit_could_not_log_in(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The trial covers the hosts to which the run has logged in by SSH."""
-    machine = Machine(scripted, monkeypatch, local="hv1")
-    monkeypatch.setattr(note, "try_unattended_logins", lambda _, hosts, **__: LoginTrial(dict.fromkeys(hosts, "no key")))
+    """The trial covers the hosts that stop or serve the cloud, and not a host that has nothing to do with them."""
+    machine = Machine(scripted, monkeypatch, local="hv1", mail=["mail1"], network=["net1"])
+    tried: list[str] = []
+
+    def refuse(_: Path, hosts: list[str], **__: object) -> LoginTrial:
+        tried.extend(hosts)
+        return LoginTrial(dict.fromkeys(hosts, "no key"))
+
+    monkeypatch.setattr(note, "try_unattended_logins", refuse)
     assert "without an SSH agent, and then the login to ctl, " in machine.site.refusal(patch(reboot=True))
+    assert set(tried) == {"ctl", *MEMBERS, "web", "net1"}
 
 
 @pytest.mark.parametrize("guest", ["ctl", "web"])
