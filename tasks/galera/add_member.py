@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.actions import discard_data
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.disk_space import DiskSpace, archive_blockers, join_blockers, read_disk_space
+from nornir_stack.tasks.galera.member.disk_space import archive_blockers, join_blockers, read_disk_space
 from nornir_stack.tasks.galera.member.inspection import inspect_member
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import EXPEL_SECONDS
@@ -57,9 +57,9 @@ def replace_member(
 ) -> None:
     """Return a crashed or reinstalled member to the running cluster.
 
-    All other members must be healthy. The member gets a full copy, and its old data stays next to the data directory, after a backup of
-    the cluster. One that has already joined is compared with the others instead. Data with another cluster UUID is never replaced: use
-    `galera.recover keep_data_of=...` for that.
+    All other members must be healthy. The member gets a full copy, and its old data stays next to the data directory if it can, after a
+    backup of the cluster. One that has already joined is compared with the others instead. Data with another cluster UUID is never
+    replaced: use `galera.recover keep_data_of=...` for that.
 
     Args:
         member: Host of the member.
@@ -70,6 +70,7 @@ def replace_member(
     """
     folder, storage_host = choose_place(run.inventory, folder, storage_host)
     _check_cluster(run, member)
+    keeps_data = backup_first
     if full_copy:
         _discard_old_data(run, member, keep=backup_first)
     elif backup_first:
@@ -78,14 +79,13 @@ def replace_member(
             run.refuse([members.describe_missing(member)])
         if has_old_data(members, member):
             run.explain([f"{member} has old data that an SST would replace. First take a backup."])
-            has_room = _has_room(f"galera.replace_member member={member}", member)
-            run.stage("room for the old data", [], hosts(member), before=has_room)
+            keeps_data = _can_keep_old_data(run, member)
             run.include(backup_before_change(folder=folder, storage_host=storage_host, avoid=[member]))
         else:
             run.explain([f"{member} has no old data, so no backup is necessary."])
     planner = _FullCopyPlanner(member)
-    _join(run, member, planner.decide, keeps_data=backup_first)
-    if not planner.has_started_member:
+    _join(run, member, planner.decide, keeps_data=keeps_data)
+    if not full_copy and not planner.has_started_member:
         _require_same_data(run, member)
     _put_in_service(run, member)
 
@@ -103,6 +103,8 @@ class _FullCopyPlanner:
         if not isinstance(plan, StartPlan) or self.name not in plan.joiners:
             return plan
         self.has_started_member = True
+        if members[self.name].has_data:
+            plan = replace(plan, distrust=(self.name,))
         if members[self.name].position.is_undefined:  # it takes an SST anyway
             return plan
         return replace(plan, discard=(*plan.discard, self.name))
@@ -121,9 +123,18 @@ def _require_same_data(run: Run, name: str) -> None:
     run.warn(comparison.describe_differences())
 
 
-def _has_room(command: str, name: str) -> Check[DiskSpace]:
-    """Check that the old data of a member can stay next to a full copy."""
-    return Check(read_disk_space, partial(archive_blockers, name=name, command=command), DB)
+def _can_keep_old_data(run: Run, name: str) -> bool:
+    """Return whether the old data can stay next to a full copy. If not, refuse unless they are from a cluster.
+
+    The plan accepts only an earlier state of this cluster, and the backup has a later one.
+    """
+    disks = run.read(read_disk_space, DB, name="room for the old data").require_all()
+    blockers = archive_blockers(disks, name, command=f"galera.replace_member member={name}")
+    if disks[name].member.position.is_undefined:
+        run.refuse(blockers)
+    if blockers:
+        run.explain([f"The disk of {name} cannot keep the old data next to a full copy. They are deleted after the backup."])
+    return not blockers
 
 
 def _discard_old_data(run: Run, name: str, *, keep: bool) -> None:
@@ -134,7 +145,8 @@ def _discard_old_data(run: Run, name: str, *, keep: bool) -> None:
         return
     has_space = None
     if keep:
-        has_space = _has_room(f"galera.replace_member member={name} full_copy=yes", name)
+        command = f"galera.replace_member member={name} full_copy=yes"
+        has_space = Check(read_disk_space, partial(archive_blockers, name=name, command=command), DB)
         run.explain(describe_archive([name]))
     run.stage("discard old data", [bind(discard_data, keep=keep)], hosts(name), before=has_space)
 

@@ -116,6 +116,8 @@ class StartPlan:
     """
     target: BootstrapTarget | None = None
     """The member to bootstrap. None: a Primary component is running, and no member may be bootstrapped."""
+    distrust: tuple[str, ...] = ()
+    """Empty the data directory of these joiners, unless it is archived. Their files may be damaged."""
     joiners: tuple[str, ...] = ()
     restart_without_bootstrap: tuple[str, ...] = ()
     """Restart these members, one at a time, after all have joined: they were started in bootstrap mode."""

@@ -413,7 +413,8 @@ def build_stages(
             )
         )
     for name in plan.joiners:
-        if survey[name].is_unreadable and not keeps_data:  # the unit would not start with data that InnoDB cannot open
+        may_be_damaged = name in plan.distrust or survey[name].is_unreadable
+        if may_be_damaged and not keeps_data:  # the unit would not start with data that InnoDB cannot open
             found.append(Stage(f"empty {name}", [bind(actions.discard_data, keep=False)], hosts(name)))
     for names in join_groups(plan, survey):
         found += _join_stages(names, plan, survey)

@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.arbitrator import deploy_arbitrator
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.system.firewalls.cloud_rules import CLOUD_RULES
-from tests.unit.galera.model_server import GIB
+from tests.unit.galera.model_server import DATADIR, GIB
 from tests.unit.scripted import lose_answer
 
 if TYPE_CHECKING:
@@ -60,10 +60,10 @@ def test_a_new_member(galera: NewCluster) -> None:
     [
         ("down A 7", True, ["lb1: backup without db2", "db2: archive", "db2: start by SST"]),
         ("crashed A 7", True, ["lb1: backup without db2", "db2: archive", "db2: start by SST"]),
-        ("down A 7", False, ["db2: rename to grastate.dat.given-up", "db2: wsrep-recover", "db2: start by SST"]),
+        ("down A 7", False, ["db2: rename to grastate.dat.given-up", f"db2: empty {DATADIR}", "db2: start by SST"]),
         ("empty", True, ["db2: start by SST"]),
         ("foreign", True, ["lb1: backup without db2", "db2: archive", "db2: start by SST"]),
-        ("foreign", False, ["db2: wsrep-recover", "db2: start by SST"]),
+        ("foreign", False, [f"db2: empty {DATADIR}", "db2: start by SST"]),
     ],
 )
 def test_a_backup_precedes_the_replacement_of_data(
@@ -94,8 +94,26 @@ def test_data_that_the_cluster_lacks(galera: NewCluster, command: Chain, line: s
 
 
 def test_no_room_for_the_old_data(galera: NewCluster) -> None:
-    """The refusal precedes the backup."""
+    """An earlier state of the cluster is deleted after the backup."""
     cluster = galera("synced A 9", "down A 7")
+    cluster["db2"].free_bytes = GIB
+    cluster.when(f"db2: empty {DATADIR}", lambda: setattr(cluster["db2"], "free_bytes", 2 * GIB))
+    cluster.succeed(replace_member(member="db2"))
+    cluster.assert_order("lb1: backup without db2", f"db2: empty {DATADIR}", "db2: start by SST")
+
+
+@pytest.mark.parametrize("line", ["down B 20", "down A 20"])
+def test_no_room_for_data_that_the_cluster_lacks(galera: NewCluster, line: str) -> None:
+    """The backup does not have them."""
+    cluster = galera("synced A 9", line)
+    cluster["db2"].free_bytes = GIB
+    assert "keep_data_of=db1" in cluster.fail(replace_member(member="db2"))
+    assert cluster.actions == ["lb1: backup without db2"]
+
+
+def test_no_room_for_data_of_unknown_origin(galera: NewCluster) -> None:
+    """The refusal precedes the backup."""
+    cluster = galera("synced A 9", "foreign")
     cluster["db2"].free_bytes = GIB
     assert "galera.replace_member member=db2 backup_first=no" in cluster.refuse(replace_member(member="db2"))
 

@@ -97,6 +97,13 @@ def test_a_member_that_has_joined_with_wrong_data_is_not_replaced(galera, monkey
     assert cluster.actions == []
 
 
+def test_a_dry_run_of_the_full_copy_accepts_the_difference(galera, monkeypatch):
+    """The member still runs with the rows that the real run replaces."""
+    cluster = galera()
+    let_comparison_find(monkeypatch, DB3_DIFFERS)
+    assert cluster.site.run(replace_member(member="db3", full_copy=True), dry_run=True).exit_code == 3
+
+
 @pytest.mark.parametrize(("backup_first", "step"), [(True, "db3: archive"), (False, f"db3: empty {DATADIR}")])
 def test_a_running_member_gets_a_full_copy(galera, backup_first, step):
     cluster = galera()
