@@ -82,7 +82,10 @@ def _unknown_state(host: str, member: Member, *, lost: bool, has_primary: bool) 
         )
     elif not member.mounted and not member.running:
         place = f" at {member.data_mount}" if member.data_mount else ""
-        problem = f"The data disk of {host} is not mounted{place}. Mount it."
+        problem = (
+            f"The data disk of {host} is not mounted{place}. Mount it. If the data are no longer on a disk there, remove the path from"
+            " /etc/fstab, from data_mount, and from the unit's 50-nornir-stack-mount.conf."
+        )
     elif not member.installed and not member.running:
         problem = f"No database server is installed on {host}. Install it first."
     return problem

@@ -52,7 +52,7 @@ def install_packages(task: Task) -> Result[Mapping[str, str]]:
     system.exclude_from_updates(task)
     if galera.release and galera.release.repository:
         configure_repository(task)
-    if data_mount := galera.data_mount or read_last_member(node).data_mount:
+    if data_mount := galera.data_mount or _find_data_mount(node, product.unit):
         system.require_mount(task, unit=product.unit, path=data_mount)
     names = list(product.packages)
     # Install the backup tool together with the server, so that both have the same version. galera.backup adds it to a running one.
@@ -64,6 +64,20 @@ def install_packages(task: Task) -> Result[Mapping[str, str]]:
     if not node.dry_run:  # the package lists may have been missing or outdated at the first check
         refuse(version_blockers(node.name, galera, versions.value.get(product.packages[0])))
     return node.result(lambda: versions.value)
+
+
+def _find_data_mount(node: Node, unit: str) -> str:
+    """Return the mount point that the server should require although the inventory names none, or ''.
+
+    A server that runs without a disk of /etc/fstab would never start again. A mount that the unit already requires stays, because
+    the operator may have chosen it with `system.require_mount`.
+    """
+    member = read_last_member(node)
+    if not member.data_mount or not member.mounted:
+        return ""
+    required = node.read_file(f"/etc/systemd/system/{unit.removesuffix('.service')}.service.d/50-nornir-stack-mount.conf") or ""
+    path = required.partition("AssertPathIsMountPoint=")[2].strip()
+    return member.data_mount if f"{member.data_mount}/".startswith(f"{path}/") else ""
 
 
 def open_galera_ports(task: Task, *, also: tuple[str, ...] = ()) -> Result[None]:

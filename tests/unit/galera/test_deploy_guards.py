@@ -161,6 +161,25 @@ def test_the_data_disk_of_a_running_member_is_found(galera: NewCluster) -> None:
     assert cluster.actions == []
 
 
+def test_a_disk_without_which_the_server_runs_is_not_required(galera: NewCluster) -> None:
+    """With a stale line in /etc/fstab, the server would never start again."""
+    cluster = galera("synced A 9", "synced A 9")
+    cluster["db1"].printed = ["data_mount /var/lib/mysql", "mounted no"]
+    cluster.succeed(deploy())
+    assert not [path for path in cluster.site["db1"].files if path.endswith("mount.conf")]
+
+
+@pytest.mark.parametrize(("before", "after"), [("/srv/binlog", "/srv/binlog"), ("/var", "/var/lib/mysql")])
+def test_a_mount_that_the_server_already_requires(galera: NewCluster, before: str, after: str) -> None:
+    """The operator's choice stays. A mount above the data disk is required with it anyway."""
+    cluster = galera("synced A 9", "synced A 9")
+    cluster["db1"].printed = ["data_mount /var/lib/mysql", "mounted yes"]
+    drop_in = "/etc/systemd/system/mariadb.service.d/50-nornir-stack-mount.conf"
+    cluster.site["db1"].files[drop_in] = f"# Written by nornir_stack.\n[Unit]\nAssertPathIsMountPoint={before}\n"
+    cluster.succeed(deploy())
+    assert f"AssertPathIsMountPoint={after}\n" in cluster.site["db1"].files[drop_in]
+
+
 def test_another_program_on_the_health_port(galera: NewCluster) -> None:
     """Its port is not taken."""
     cluster = galera("synced A 9")
