@@ -125,7 +125,8 @@ def back_up_to(
     """Run the steps of `galera.backup` for exactly this place. Without `storage_host`, the members store the backup.
 
     Args:
-        is_last_step: Of another command, whose work is done. A bucket without a password is then only a warning.
+        is_last_step: Of another command, whose work is done. A bucket without a password is then only a warning, and no second
+            member gets a copy: a closed port must not keep a restore or an upgrade from ending.
     """
     run.refuse(product_blockers(run.inventory))
     survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
@@ -138,6 +139,8 @@ def back_up_to(
     else:
         run.warn(comparison.describe_differences())
     after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
+    needs_second_copy = not (storage_host or after.uploads or is_last_step)
+    after = replace(after, second_copy=after.second_copy if needs_second_copy else None)
     run.explain([*plan.reasons, *describe_aftercare(plan, after, is_cloud=has_site_backup(run.inventory))])
     if after.stream and not can_stream(run, after.stream):
         after = replace(after, stream=None)
@@ -150,7 +153,7 @@ def back_up_to(
         delete = bind(delete_backups, folder=folder, labels=labels)
         run.stage(f"delete on {host}", [bind(stop_receiver, folder=folder), delete], hosts(host))
     storage = hosts(plan.storage_host)
-    if not storage_host and not after.uploads:
+    if needs_second_copy:
         _copy_to_second_member(run, plan, after.second_copy, folder=folder)
     if after.uploads:
         upload = bind(upload_backups, folder=folder, labels=after.uploads, previous=after.previous_copy)

@@ -260,12 +260,13 @@ def test_restore_drill(cluster: Kept) -> None:
 
 
 def test_the_backup_program(cluster: Kept) -> None:
-    """scripts/maintenance/back_up_cluster.py prints nothing if all is well. The second run warns about the first one's place."""
+    """scripts/maintenance/back_up_cluster.py prints nothing if all is well. Two members have each backup."""
     program = [sys.executable, str(ROOT / "scripts" / "maintenance" / "back_up_cluster.py"), str(cluster.folder)]
     first, second = (subprocess.run(program, capture_output=True, text=True, check=False) for _ in range(2))
     assert (first.returncode, first.stdout, first.stderr) == (0, "", "")
-    assert (second.returncode, "The newest backup is only on db3" in second.stdout) == (3, True)
-    assert len(inside(cluster.lab, "db3", f"find {BACKUP_FOLDER} -name data.tar.zst").splitlines()) == 2
+    assert (second.returncode, second.stdout, second.stderr) == (0, "", "")
+    for name in ("db2", "db3"):
+        assert len(inside(cluster.lab, name, f"find {BACKUP_FOLDER} -name data.tar.zst").splitlines()) == 2
 
 
 def test_database_beside_the_present_one(cluster: Kept) -> None:

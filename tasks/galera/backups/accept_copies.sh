@@ -3,5 +3,8 @@
 received=$1; shift
 cd -- "$received" || exit
 sha256sum --check --quiet --strict copies.sha256 >&2 && sync -f . || exit
-for label; do mv -T -- "$label" "../$label" || exit; done
+for label; do
+    # The members may share the folder, as by NFS. Then the original is there.
+    cmp -s -- "$label/manifest.json" "../$label/manifest.json" || mv -T -- "$label" "../$label" || exit
+done
 cd .. && rm -rf -- "$received" && sync -f .

@@ -14,6 +14,7 @@ from nornir_stack.tasks.galera.backups.verify import remove_failed, remove_unfin
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
 from nornir_stack.tasks.storage.door import (
     DAY_SECONDS,
+    TRANSFER_PORT,
     new_tls_identity,
     run_transient_unit,
     socat_send,
@@ -64,7 +65,10 @@ def second_copy_chain(copy: SecondCopy, plan: BackupPlan, *, folder: str) -> Cha
         Stage("send", [bind(send_copies, copy=copy, folder=folder, identity=identity)], hosts(plan.storage_host)),
         Stage("verify copy", [bind(accept_copies, folder=folder, labels=copy.labels)], receiver),
         Stage("clean up", [bind(remove_failed, folder=folder, label=plan.label)], receiver, always=True),
-        unfinished=f"The backup {plan.label} is verified, but only {plan.storage_host} has it. Run galera.backup again.",
+        unfinished=(
+            f"The backup {plan.label} is verified, but only {plan.storage_host} has it. Check that it can reach port {TRANSFER_PORT}"
+            f" of {copy.member}, and run galera.backup again."
+        ),
     )
 
 

@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack import Survey
-from nornir_stack.tasks.galera.backup import backup, plan_aftercare
+from nornir_stack.tasks.galera.backup import backup, backup_after_change, plan_aftercare
 from nornir_stack.tasks.galera.backups.plan import choose_source, expired_backups
 from nornir_stack.tasks.galera.backups.recovery import choose_backup
 from nornir_stack.tasks.galera.backups.second_copy import ACCEPT_COPIES, SEND_COPIES, SecondCopy
 from nornir_stack.tasks.galera.backups.target import Target
 from nornir_stack.tasks.galera.list_backups import place_problems
+from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
 from tests.unit.galera.backed_up_cluster import BUCKET, FAILURE, NEW, PASSWORD, Cluster
 from tests.unit.galera.test_backup import FULL, MIB, ONE, SECOND, seen, shelf
 from tests.unit.script_shell import Shell
@@ -101,6 +102,15 @@ def test_a_failed_copy_leaves_only_the_backup(scripted: Script, host, step):
     assert (cluster["db2"].list_folder(), cluster["db3"].list_folder()) == ([], [NEW])
 
 
+def test_the_end_of_a_restore_needs_no_copy(scripted: Script):
+    """A firewall between the members would fail each attempt to complete it."""
+    cluster = Cluster(scripted)
+    cluster.site["db3"].answer("to db2", FAILURE)
+    report = cluster.site.run(backup_after_change(folder=BACKUP_FOLDER, storage_host="", unfinished="no backup"))
+    assert report.exit_code == 0
+    assert cluster["db3"].list_folder() == [NEW]
+
+
 def test_copies_count_once_and_expire_together():
     """Otherwise keep_full=2 would keep a single backup."""
     stores = Survey({"db2": shelf(FULL, SECOND), "db3": shelf(FULL, ONE, SECOND)})
@@ -133,6 +143,13 @@ def test_the_copy_has_all_files_of_the_backups(shell: Shell):
     assert shell.run(ACCEPT_COPIES, RECEIVED, FULL.label, ONE.label).returncode == 0
     assert shell.read("db2") == STORED
     assert {path.stat().st_mode & 0o777 for path in (shell.folder / "db2").iterdir()} == {0o700}
+
+
+def test_members_that_share_the_folder(shell: Shell):
+    """The original stays, and the backup succeeds."""
+    shell.write({f"db2/{name}": text for name, text in STORED.items() if name.startswith(FULL.label)})
+    assert shell.run(ACCEPT_COPIES, RECEIVED, FULL.label, ONE.label).returncode == 0
+    assert shell.read("db2") == STORED
 
 
 def test_a_damaged_copy_gets_no_name(shell: Shell):
