@@ -215,7 +215,7 @@ def test_a_backup_stops_at_the_reserve(cloud):
 
 
 def test_the_reserve_is_larger_next_to_ceph(cloud):
-    measure = MEASURE_SPACE + 'cd /var/lib; measure_space; echo "$reserve"'
+    measure = MEASURE_SPACE + 'measure_space /var/lib; echo "$reserve"'
     shell("mount -t tmpfs -o size=100G none /var/lib")
     try:
         reserves = [int(shell(script).stdout) for script in (measure, f"mkdir /var/lib/ceph\n{measure}")]

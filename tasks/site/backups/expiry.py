@@ -14,6 +14,7 @@ from nornir_stack import CommandError, Node, RefusedError, Result, Run, bind, ho
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.door import cloud_settings
 from nornir_stack.tasks.site.backups.catalog import Backup, locate
+from nornir_stack.tasks.site.backups.space import free_space
 from nornir_stack.tasks.site.backups.store import Store, get_store, read_backups, read_from, run_restic
 from nornir_stack.tasks.site.backups.store_access import protect_store
 from nornir_stack.tasks.site.settings import BackupSettings
@@ -56,6 +57,12 @@ def expired_backups(backups: Sequence[Backup], settings: BackupSettings, *, orig
         if is_expired:
             expired.append(backup)
     return expired
+
+
+def unfinished_backups(backups: Sequence[Backup], *, origin: str) -> list[Backup]:
+    """Choose the backups that have never had a manifest. One of release 0.1.0 does not show whether it has lost it."""
+    candidates = [backup for backup in backups if backup.origin == origin and backup.is_sealable]
+    return [backup for backup in candidates if not backup.is_complete and not backup.has_lost_manifest]
 
 
 def _kept_times(times: Sequence[int], settings: BackupSettings) -> set[int]:
@@ -110,7 +117,12 @@ def find_expired(task: Task, *, origin: str) -> Result[list[str] | None]:
     snapshots: list[str] = []
     if contents and not contents.unreadable:
         settings = cloud_settings(inventory, BackupSettings)
-        for backup in expired_backups(contents.backups, settings, origin=origin, now=time.time()):
+        expired = expired_backups(contents.backups, settings, origin=origin, now=time.time())
+        unfinished = [backup for backup in unfinished_backups(contents.backups, origin=origin) if backup not in expired]
+        # They expire after the next complete backup, but they may have taken the room for it.
+        if unfinished and is_local and free_space(task).value.is_full:
+            expired += unfinished
+        for backup in expired:
             snapshots += [*backup.parts.values(), *backup.strays]
     return node.result(snapshots)
 

@@ -12,7 +12,7 @@ esac
 # When only the reserve is free, the server can write no file that is larger than a lock. So a backup fails, and a restore works.
 keep_reserve() {
     while kill -0 $$; do
-        if measure_space && [ "$free" -lt "$reserve" ]; then exec prlimit --pid $$ --fsize=4096; fi
+        if measure_space . && [ "$free" -lt "$reserve" ]; then exec prlimit --pid $$ --fsize=4096; fi
         sleep 0.5
     done
 }

@@ -15,7 +15,7 @@ from nornir_stack.tasks.openstack.door import CLOUD_POOLS
 from nornir_stack.tasks.site.backups.catalog import StoreContents
 from nornir_stack.tasks.site.backups.store import MEASURE_SPACE, Store, get_store, present_repository, read_from, store_contents
 
-_READ_SPACE = MEASURE_SPACE + 'cd -- "$1" && measure_space && echo "$free $reserve"'
+_READ_SPACE = MEASURE_SPACE + 'measure_space "$1" && echo "$free $reserve"'
 _REMEDY = "Make room there, or change 'site_backup' in the inventory: another place, fewer 'projects', or fewer 'keep_days'."
 _UNFINISHED = 256 << 20  # bytes of the files that the server was writing, and has removed again
 _MEASURE_SECONDS = 900.0
@@ -27,6 +27,11 @@ class Space:
 
     free: int
     reserve: int
+
+    @property
+    def is_full(self) -> bool:
+        """Whether hardly more than the reserve is free."""
+        return self.free < self.reserve + _UNFINISHED
 
 
 def require_space(run: Run, store: Store, disks: Collection[str]) -> None:
@@ -75,5 +80,5 @@ def check_reserve(task: Task) -> None:
         RefusedError: Hardly more than the reserve is free.
     """
     store, space = get_store(task.nornir.inventory), free_space(task).value
-    if space.free < space.reserve + _UNFINISHED:
+    if space.is_full:
         raise RefusedError(f"{store} has stopped taking data, because {format_size(space.reserve)} must stay free. {_REMEDY}")

@@ -121,7 +121,7 @@ class SavedCloud:
             host.answer("list the bucket", "HTTP/1.1 200 OK\n\n")
             host.answer("read the rules of the bucket", "HTTP/1.1 403 Forbidden\n\n")
             host.answer("read the test object", f"HTTP/1.1 200 OK\nx-amz-version-id: 1\n\n{_SURVIVOR}")
-            host.answer("stat -f", "ext2/ext3\n")
+            host.answer("stat -f -c %T", "ext2/ext3\n")
             host.answer(LIST_BACKUPS, lambda _: Reply(exit_code=10) if self.stored is None else json.dumps(self.stored))
             host.answer("read the manifest", lambda _: self.manifest.as_json())
             host.answer("read the description of the databases", lambda _: galera_manifest(self.manifest.database_backup))

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import re
 import subprocess
 from dataclasses import replace
 from functools import partial
@@ -25,6 +27,7 @@ from nornir_stack.tasks.openstack.backups.resources import compute_ids
 from nornir_stack.tasks.site.backup import silent_host_blockers
 from nornir_stack.tasks.site.backups.catalog import parse_manifest
 from nornir_stack.tasks.site.backups.files import WORK
+from nornir_stack.tasks.site.backups.space import _READ_SPACE
 from nornir_stack.tasks.site.backups.store import SSH_CONFIG, get_store
 from nornir_stack.tasks.site.backups.store_access import renew_store_access, with_login
 from nornir_stack.tasks.site.list_backups import FAILED_CHECK
@@ -265,6 +268,36 @@ def test_the_storage_host_deletes_before_the_backup(new_cloud: NewCloud) -> None
     assert (report.exit_code, "Expired backups stay" in report.to_json()) == (3, True)
 
 
+@pytest.mark.parametrize(("mebibytes", "is_deleted"), [(2080, True), (9000, False)])
+def test_a_full_store_gives_up_what_failed_runs_have_left(new_cloud: NewCloud, mebibytes: int, is_deleted: bool) -> None:
+    """Otherwise no smaller backup would ever fit. The remains of a backup that was complete stay, and so do those of another cloud."""
+    cloud = new_cloud(host="vault")
+    failed, damaged, foreign, old = (replace(OLD, label=f"2026110{day}T013000Z") for day in range(3, 7))
+    of_old_release = snapshots(old, "databases")
+    of_old_release[0]["tags"] = [tag for tag in of_old_release[0]["tags"] if not tag.startswith("format=")]
+    cloud.stored = [
+        *sealed(OLD, cloud.seal_key),
+        *snapshots(failed, "databases"),
+        *snapshots(damaged, "databases", "seal"),
+        *snapshots(replace(foreign, origin="other"), "databases"),
+        *of_old_release,
+    ]
+    cloud.site["vault"].answer("measure the space of the store", f"{mebibytes << 20} {2 << 30}\n")
+    cloud.site.run(site.backup())
+    deleted = [command.argv[-2:] for command in cloud.site["vault"].commands("--prune")]
+    assert deleted == ([("/var/backups/cloud/shop", f"{failed.label}/databases")] if is_deleted else [])
+
+
+def test_the_space_of_a_closed_folder_is_measured(tmp_path: Path) -> None:
+    """A network share may let only the user of the store enter its folder. Root without its capabilities is in that position."""
+    folder = tmp_path / "store"
+    folder.mkdir(mode=0)
+    as_user = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"] if os.geteuid() == 0 else []
+    done = subprocess.run([*as_user, "sh", "-c", _READ_SPACE, "sh", folder], capture_output=True, text=True, check=False)
+    folder.rmdir()
+    assert re.fullmatch(r"\d+ \d+\n", done.stdout), done.stderr
+
+
 def test_a_copy_at_other_addresses_does_not_write(new_cloud: NewCloud) -> None:
     cloud = new_cloud(host="vault")
     cloud.stored = sealed(replace(OLD, timeline="original"), cloud.seal_key)
@@ -347,7 +380,7 @@ def test_a_store_on_the_machine_is_a_warning(
     new_cloud: NewCloud, settings: dict[str, Any], file_system: str, exit_code: int
 ) -> None:
     cloud = new_cloud(**settings)
-    cloud.site["host1"].answer("stat -f", file_system)
+    cloud.site["host1"].answer("stat -f -c %T", file_system)
     report = cloud.site.run(site.backup())
     assert report.exit_code == exit_code
     assert report.answer.startswith("The cloud has no backup off its machines" if exit_code else "The cloud is saved")
