@@ -35,6 +35,7 @@ from nornir_stack.tasks.networking.door import (
     PRIVATE_RANGES,
     NetworkSettings,
     NetworkState,
+    Uplink,
     UplinkSettings,
     check_network_settings,
     configure_links,
@@ -171,8 +172,11 @@ def release_bridges(task: Task) -> None:
         RefusedError: The inventory still gives the bridge to libvirt, or the hypervisor's own connection depends on it.
     """
     node = Node(task)
-    uplinks = settings_of(task.host, UplinkSettings).networks.values()
-    nics = {uplink.bridge: uplink.interface for uplink in uplinks if uplink.mode == "bridged"}
+    uplinks = settings_of(task.host, UplinkSettings).networks
+    for name, network in networks_of(task.host.defaults).items():
+        if name in uplinks:
+            _isolated_ranges(uplinks[name], network)  # it refuses before instances are on the LAN
+    nics = {uplink.bridge: uplink.interface for uplink in uplinks.values() if uplink.mode == "bridged"}
     for name, declared in settings_of(task.host, HypervisorSettings).networks.items():
         bridge = str(declared.bridge)
         if bridge not in nics:
@@ -286,7 +290,7 @@ def _public_network(task: Task, name: str, state: NetworkState) -> PublicNetwork
         guest_networks=tuple(str(address.network) for address in addresses if address.version == IPV4),
         translated={str(outside): str(inside) for outside, inside in uplink.addresses.items()},
         is_shared=any(name in settings_of(other, UplinkSettings).networks for other in others),
-        isolated_ranges=_isolated_ranges(network) if uplink.mode == "bridged" and uplink.isolated else (),
+        isolated_ranges=_isolated_ranges(uplink, network),
         lan=str(network.cidr),
     )
 
@@ -298,7 +302,9 @@ def _list_name_servers(inventory: Inventory) -> tuple[str, ...]:
     return tuple(sorted(servers))
 
 
-def _isolated_ranges(network: PlannedNetwork) -> tuple[str, ...]:
+def _isolated_ranges(uplink: Uplink, network: PlannedNetwork) -> tuple[str, ...]:
+    if uplink.mode != "bridged" or not uplink.isolated:
+        return ()
     if not network.floating:
         raise RefusedError(
             f"A bridged uplink must know the addresses of instances, to keep them out of your LAN. Declare them as 'floating' of"

@@ -15,7 +15,15 @@ import pytest
 
 from nornir_stack import Check, Node, RefusedError, hosts
 from nornir_stack.tasks.networking.deny_tables import _COMPARE, reload_drop_in
-from nornir_stack.tasks.vm.deploy_uplinks import RULES, UNIT, UNIT_FILE, deploy_uplinks, unit_file, uplink_rules
+from nornir_stack.tasks.vm.deploy_uplinks import (
+    RULES,
+    UNIT,
+    UNIT_FILE,
+    deploy_uplinks,
+    release_bridges,
+    unit_file,
+    uplink_rules,
+)
 from nornir_stack.tasks.vm.uplinks.firewall_rules import NO_ROUTER
 from nornir_stack.tasks.vm.uplinks.proxy_arp import MARK
 from tests.unit.fleets import fleet
@@ -124,7 +132,8 @@ def test_a_bridged_uplink_isolates_by_default(site: Site) -> None:
     uplink = {"mode": "bridged", "interface": "eth0", "bridge": "virbr2"}
     site.nr.inventory.hosts["hv1"].data = {"uplinks": {"networks": {"external": uplink}}}
     Kernel(site["hv1"])
-    assert "Declare them as 'floating'" in site.refusal(uplink_rules, on=HV1)
+    for task in (release_bridges, uplink_rules):  # the first runs before the NIC joins the bridge
+        assert "Declare them as 'floating'" in site.refusal(task, on=HV1)
     first, last = list(ip_network(_RANGE).hosts())[-2:]
     site.nr.inventory.defaults.data["networks"]["external"]["floating"] = [{"first": str(first), "last": str(last)}]
     assert reasons(site.run(uplink_rules, on=HV1)) == ""
