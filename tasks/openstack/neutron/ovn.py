@@ -92,6 +92,8 @@ def join_chassis(task: Task, *, kernel: bool) -> None:
     # Only controllers watch the LAN, and any of them may be the one that still reaches it.
     if topology.is_redundant and CONTROLLER.matches(task.host) and not (CONTROLLER - NETWORK).resolve(node.inventory):
         write_own_file(node, LAN_WATCH_HOOK, _GATEWAY_HOOK, mode="0755")
+    else:
+        node.remove_file(LAN_WATCH_HOOK)
     if task.host.has_parent_group("compute"):
         listen(node, "ovs-vsctl", "manager", "ptcp:6640:127.0.0.1")  # Nova adds the ports of instances there.
     node.run_task(system.service, unit=f"{OVN_HOST}.service", state="started", enabled=True)

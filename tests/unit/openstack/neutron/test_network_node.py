@@ -238,5 +238,7 @@ def test_a_gateway_steps_back_only_for_another(
     site = scripted(nr)
     Units(site["control1"])
     Database(site["control1"], "ovs-vsctl")
+    site["control1"].files[LAN_WATCH_HOOK] = "#!/bin/sh\n# Written by nornir_stack.\n"  # for an earlier inventory
     assert reasons(site.run(bind(ovn.join_chassis, kernel=True), on=hosts("control1"))) == ""
+    assert ("enable-chassis-as-gw" in site["control1"].files.get(LAN_WATCH_HOOK, "")) == has_hook
     assert (LAN_WATCH_HOOK in site["control1"].files) == has_hook
