@@ -30,11 +30,12 @@ WRITES = 3307
 
 @dataclass
 class Twins(Life):
-    """A cluster and two load balancers. Tests change `preempt`, `router` and `listener` in the inventory."""
+    """A cluster and two load balancers. Tests change `preempt`, `router`, `listener` and `public` in the inventory."""
 
     preempt: bool = False
     router: int = 51
     listener: str = "reads: {port: 3306}"
+    public: str = ""
 
     def inventory(self, galera: str = "") -> None:
         self.write(galera=galera)
@@ -47,6 +48,8 @@ class Twins(Life):
                 f"loadbalancer:\n  data:\n    loadbalancer:\n      virtual_address: {self.virtual}\n      keepalived: {vrrp}\n"
                 f"      listeners:\n        {self.listener}\n        writes: {{port: {WRITES}, mode: single-writer}}\n"
             )
+            if self.public:
+                groups.write(f"      name: db.example.org\n      public: {{address: {self.public}, name: cloud.example.org}}\n")
 
     @property
     def virtual(self) -> str:

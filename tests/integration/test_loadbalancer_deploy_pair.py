@@ -14,7 +14,9 @@ from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
 from nornir_stack.tasks.loadbalancer.deploy import deploy
+from nornir_stack.tasks.loadbalancer.haproxy_config import CLOUD_PROXY_PORT
 from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_problems, backend_status, set_server
+from nornir_stack.tasks.loadbalancer.lan_watch import UNIT as LAN_WATCH
 from nornir_stack.tasks.maintenance.patch import patch
 from tests.integration import security_updates
 from tests.integration.balancers import LB, SECRET, Holding, Twins
@@ -328,6 +330,54 @@ def test_failure_on_standby_stops_the_chain(twins: Twins) -> None:
         twins.listener = "reads: {port: 3306}"
         twins.inventory()
     well(twins.run(deploy()))
+
+
+NO_PINGS = (
+    "nft 'add table ip lan; add chain ip lan out { type filter hook output priority 0; };"
+    " add rule ip lan out icmp type echo-request drop'"
+)
+
+
+def test_a_balancer_loses_the_lan(twins: Twins) -> None:
+    """Both virtual IPs leave a balancer whose pings get no answer. Its watch survives a second run, and ends with the public address."""
+    twins.public = public = str(twins.lab.spec.network[21])
+    twins.inventory()
+    proxy = (
+        f"socat TCP-LISTEN:{CLOUD_PROXY_PORT},bind=127.0.0.1,fork,reuseaddr /dev/null"  # a cloud has its second HAProxy there
+    )
+
+    def public_holders() -> list[str]:
+        return [name for name in LB if inside(twins.lab, name, f"ip -o address show to {public}")]
+
+    def watches() -> list[str]:
+        return [inside(twins.lab, name, f"systemctl show -p ActiveState,InvocationID {LAN_WATCH}") for name in LB]
+
+    try:
+        for name in LB:
+            inside(twins.lab, name, f"systemd-run --quiet --collect --unit=proxy {proxy}")
+        well(twins.run(deploy()))
+        home(twins)
+        wait_for(lambda: public_holders() == ["lb1"], 20, "the public address on lb1")
+        before = watches()
+        assert all("ActiveState=active" in watch for watch in before)
+        assert well(twins.run(deploy())).changed == ()
+        assert watches() == before
+
+        inside(twins.lab, "lb1", NO_PINGS)
+        twins.until_held("lb2", seconds=60)
+        wait_for(lambda: public_holders() == ["lb2"], 10, "the public address on lb2")
+        inside(twins.lab, "lb1", "nft delete table ip lan")
+        wait_for(lambda: "Entering BACKUP" in last_words(twins, "lb1"), 60, "lb1 stands by")
+        assert twins.holders() == ("lb2",)
+    finally:
+        inside(twins.lab, "lb1", "nft delete table ip lan 2>/dev/null; true")
+        twins.public = ""
+        twins.inventory()
+    well(twins.run(deploy()))
+    assert all("ActiveState=inactive" in watch for watch in watches())
+    assert public_holders() == []
+    for name in LB:
+        inside(twins.lab, name, "systemctl stop proxy")
 
 
 def test_a_member_is_drained_on_both(twins: Twins) -> None:
