@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import nornir_stack
-from nornir_stack.cli.registry import find
+from nornir_stack.cli.find_tasks import find
 from nornir_stack.connections.command_log import LOGGER
 
 if TYPE_CHECKING:

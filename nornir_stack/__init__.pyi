@@ -12,7 +12,7 @@ from .chains.cluster import Cluster as Cluster
 from .chains.cluster import MemberState as MemberState
 from .chains.functions import chain as chain
 from .chains.run import Run as Run
-from .changes.watching import only_reads as only_reads
+from .changes.unwatched_connections import only_reads as only_reads
 from .commands import Command as Command
 from .commands import CommandError as CommandError
 from .commands import Output as Output

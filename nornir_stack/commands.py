@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
+from nornir_stack.command_limits import MAX_OUTPUT
 from nornir_stack.errors import NornirStackError, SecretError, UsageError
 from nornir_stack.redaction.masking import MASK, redact, redacted_end
 from nornir_stack.secret import Secret, require_no_placeholder
 
 _MAX_LINE = 2000  # of a command in an error. The cause follows it
 _MAX_SUMMARY = 2000
-MAX_OUTPUT = 64 << 20  # a report holds several copies of an output, for each host
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,7 @@ from pathlib import Path
 from nornir_stack.errors import SecretError
 from nornir_stack.redaction.masking import MASK, SecretText, hide_in_outputs, remember_secret
 from nornir_stack.redaction.reveals import note_reveal
-from nornir_stack.redaction.spellings import MIN_LENGTH
+from nornir_stack.redaction.secret_encodings import MIN_LENGTH
 
 _COMMAND_SECONDS = 30
 _EXACT = "exact:"

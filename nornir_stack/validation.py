@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, cast, get_args, get_type_hints
 from pydantic import BaseModel, ConfigDict, ValidationError, create_model
 
 from nornir_stack.redaction.masking import MASK, is_secret_key, redact_line
-from nornir_stack.redaction.spellings import MIN_LENGTH
+from nornir_stack.redaction.secret_encodings import MIN_LENGTH
 from nornir_stack.secret import Secret, is_reference
 from nornir_stack.signatures import without_alias
 from nornir_stack.text import did_you_mean

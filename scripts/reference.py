@@ -24,9 +24,9 @@ from ruamel.yaml import YAML
 
 import nornir_stack
 from nornir_stack import Secret, settings, testing
+from nornir_stack.cli.find_tasks import entries, summary
 from nornir_stack.cli.list_command import GROUPS
 from nornir_stack.cli.parameters import parameters
-from nornir_stack.cli.registry import entries, summary
 from nornir_stack.cli.run.help_text import python_lines
 from nornir_stack.inventory.common_keys import CommonData, DefaultsData, GroupData, HostData
 from nornir_stack.inventory.connection_options import EXTRAS
@@ -41,7 +41,7 @@ from nornir_stack.text import join_words
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Iterator
 
-    from nornir_stack.cli.registry import Entry
+    from nornir_stack.cli.find_tasks import Entry
 
 ROOT = Path(__file__).parent.parent
 PAGES = ROOT / "docs/reference"
@@ -59,7 +59,7 @@ _TOPICS = {
     "arguments": "Arguments of tasks",
     "node.dry_run_steps": "Tasks as steps of a dry run",
     "present_state": "The host as it is, also in a dry run",
-    "changes.watching": "Tasks of other plugins",
+    "changes.unwatched_connections": "Tasks of other plugins",
     "selection": "Choose hosts",
     "execution": "Read hosts",
     "results": "Results and reports",

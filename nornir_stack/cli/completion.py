@@ -8,14 +8,15 @@ from pathlib import Path
 
 lazy from argcomplete.shell_integration import shellcode
 
+lazy from nornir_stack.cli.find_tasks import entries, find
 lazy from nornir_stack.cli.output import print_line
 lazy from nornir_stack.cli.parameters import parameters
-lazy from nornir_stack.cli.registry import entries, find
 lazy from nornir_stack.errors import NornirStackError
 lazy from nornir_stack.execution.history import list_runs
 lazy from nornir_stack.inventory import load
-lazy from nornir_stack.scheduler.jobs import JOBS
+lazy from nornir_stack.scheduler.jobs_and_times import JOBS
 
+SHELLS = ("bash", "zsh", "fish")
 # The parameters of chains and tasks that take hosts of the inventory
 HOST_PARAMETERS = frozenset({"keep_data_of", "lost", "member", "members", "new", "node", "nodes", "old", "storage_host", "vm"})
 

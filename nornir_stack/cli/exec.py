@@ -13,13 +13,13 @@ from nornir_stack.chains.chain import Chain
 from nornir_stack.cli.open_inventory import SHOW_COMMANDS, open_inventory, show_run
 from nornir_stack.cli.output import print_error, print_result
 from nornir_stack.cli.report_formats import format_report
+from nornir_stack.command_limits import CHANGE_SECONDS
 from nornir_stack.commands import Output, sh
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.chain_parts import BoundTask, Stage, bind, interrupts_host
 from nornir_stack.inventory.declared_secrets import hide_declared_secrets
 from nornir_stack.lock_held_error import LockedError
 from nornir_stack.node import Node
-from nornir_stack.node.timeouts import CHANGE_SECONDS
 from nornir_stack.redaction.masking import redact, redact_lines
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.results.report_data import HostReport

@@ -5,12 +5,12 @@ from argparse import Namespace
 from textwrap import fill
 from typing import Any
 
+from nornir_stack.cli.find_tasks import entries, summary
 from nornir_stack.cli.output import print_line
-from nornir_stack.cli.registry import entries, summary
 from nornir_stack.errors import UsageError
 from nornir_stack.text import did_you_mean
+lazy from nornir_stack.cli.find_tasks import Entry
 lazy from nornir_stack.cli.parameters import parameters
-lazy from nornir_stack.cli.registry import Entry
 
 # In the order of the list. Groups of other packages follow.
 GROUPS = {

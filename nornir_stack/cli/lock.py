@@ -13,7 +13,7 @@ from nornir_stack.connections import get_shell
 from nornir_stack.errors import NornirStackError
 from nornir_stack.execution import locks
 from nornir_stack.execution.host_runner import HostRunner
-from nornir_stack.execution.placement import placement_of
+from nornir_stack.execution.local_or_worker import placement_of
 from nornir_stack.lock_held_error import LockedError
 from nornir_stack.selection.selectors import has_shell, hosts
 

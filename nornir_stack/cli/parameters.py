@@ -12,7 +12,7 @@ lazy from pydantic import PydanticSchemaGenerationError, PydanticUserError, Type
 
 from nornir_stack.arguments import Duration, kinds_of, parse_seconds, type_of_default
 from nornir_stack.chains.cluster import Cluster
-from nornir_stack.cli.registry import import_object, search_current_folder
+from nornir_stack.cli.find_tasks import import_object, search_current_folder
 from nornir_stack.errors import SecretError, UsageError
 from nornir_stack.redaction.masking import redact_line
 from nornir_stack.secret import Secret

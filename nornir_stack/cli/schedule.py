@@ -28,7 +28,7 @@ from nornir_stack.notifications.incident_files import job_lock, open_incidents
 from nornir_stack.notifications.mail_and_chat import ping
 from nornir_stack.notifications.problems import Problems
 from nornir_stack.notifications.when_to_send import add_to_outage, alert, deliver, has_new_problems, only_repeats
-from nornir_stack.scheduler.jobs import Job, Step, backup_place_problems, fitting_jobs
+from nornir_stack.scheduler.jobs_and_times import Job, Step, backup_place_problems, fitting_jobs
 from nornir_stack.scheduler.requirements import archive_place_problems, receiver_problems, secret_problems
 from nornir_stack.scheduler.systemd_and_cron import (
     CRONTABS,

@@ -14,10 +14,10 @@ from nornir.core.inventory import Defaults, Host
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack.changes.run_state import SLOT
-from nornir_stack.changes.watching import WatchedConnections, watched
+from nornir_stack.changes.unwatched_connections import WatchedConnections, watched
 from nornir_stack.commands import command
+from nornir_stack.connections.jump_hosts import Jump, find_jump_hosts, jump_hosts_of, learned_keys_file
 from nornir_stack.connections.passwords import hide_passwords
-from nornir_stack.connections.routes import Jump, find_jump_hosts, jump_hosts_of, learned_keys_file
 from nornir_stack.errors import ConnectError, NornirStackError, TimedOutError, UsageError
 from nornir_stack.lock_held_error import LockedError
 from nornir_stack.selection.selectors import has_shell

@@ -20,8 +20,8 @@ lazy from libvirt import virConnect
 from nornir_stack.commands import read_script
 from nornir_stack.connections import get_connection, login_parameters
 from nornir_stack.connections.client import Client
+from nornir_stack.connections.jump_hosts import jump_hosts_of, learned_keys_file
 from nornir_stack.connections.plugins import Login, Plugin
-from nornir_stack.connections.routes import jump_hosts_of, learned_keys_file
 from nornir_stack.errors import ConnectError, ConnectionLostError, LibvirtError, UsageError
 from nornir_stack.paths import state_folder
 from nornir_stack.text import url_host

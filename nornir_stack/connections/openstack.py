@@ -22,8 +22,8 @@ lazy from urllib3 import HTTPConnectionPool, PoolManager
 
 from nornir_stack.connections import get_connection, open_jump_shell
 from nornir_stack.connections.client import Client
+from nornir_stack.connections.jump_hosts import Jump, RoutedDefaults
 from nornir_stack.connections.plugins import Login, Plugin
-from nornir_stack.connections.routes import Jump, RoutedDefaults
 from nornir_stack.errors import (
     ApiError,
     AuthenticationError,

@@ -10,7 +10,7 @@ from nornir.core.plugins.connections import ConnectionPlugin
 
 from nornir_stack.redaction.masking import hide_possible_word, remember_secret
 from nornir_stack.redaction.own_keys import hide_plain_secrets
-from nornir_stack.redaction.spellings import MIN_LENGTH
+from nornir_stack.redaction.secret_encodings import MIN_LENGTH
 from nornir_stack.secret import Secret
 lazy from nornir_stack.validation import DataPath
 

@@ -24,7 +24,7 @@ from nornir_stack.connections.ssh_config import accept_openssh_spellings
 from nornir_stack.connections.ssh_errors import LoginAttempt, reason_of, to_connection_error
 from nornir_stack.errors import ConnectError, ConnectionLostError, UsageError
 from nornir_stack.secret import Secret
-lazy from nornir_stack.connections.routes import Jump
+lazy from nornir_stack.connections.jump_hosts import Jump
 
 CONNECT_SECONDS = 10.0
 _SILENT_SECONDS = 0.5  # a host that is up accepts a TCP connection sooner, also from another continent

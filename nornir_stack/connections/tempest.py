@@ -14,7 +14,7 @@ from typing import Literal
 from urllib.parse import urlsplit
 
 from nornir_stack.connections.client import Client
-from nornir_stack.connections.routes import RoutedDefaults
+from nornir_stack.connections.jump_hosts import RoutedDefaults
 from nornir_stack.errors import NornirStackError, RefusedError
 from nornir_stack.paths import state_folder
 from nornir_stack.stored_formats import StoredFormat

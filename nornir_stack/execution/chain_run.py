@@ -11,10 +11,10 @@ from typing import Any
 
 from nornir_stack.errors import CancelledError, RefusedError, UsageError
 from nornir_stack.execution.chain_parts import ChainData, Plan, Stage
-from nornir_stack.execution.checks import any_unexpected_error
 from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.host_tasks import format_error, remedy_of
 from nornir_stack.execution.run_context import INTERRUPTED, BackgroundStage, RunContext
+from nornir_stack.execution.stage_checks import any_unexpected_error
 from nornir_stack.execution.stage_run import run_stage
 from nornir_stack.redaction.masking import escape_controls
 from nornir_stack.results.report_data import HostReport, StageReport

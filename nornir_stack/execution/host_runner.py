@@ -15,10 +15,11 @@ from nornir_stack.changes.deadlines import Deadline
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.errors import CancelledError
 from nornir_stack.execution.chain_parts import BoundTask, to_bound_task
+from nornir_stack.execution.deadline_runner import DeadlineRunner
 from nornir_stack.execution.host_tasks import HostProgress, HostTasks
-from nornir_stack.execution.placement import placement_of
+from nornir_stack.execution.local_or_worker import placement_of
+from nornir_stack.execution.parallel_limit import MAX_WORKERS
 from nornir_stack.execution.signals import hide_traceback
-from nornir_stack.execution.threads import DeadlineRunner
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.reports.survey import Survey
 from nornir_stack.results.events import Emitter
@@ -28,7 +29,6 @@ from nornir_stack.results.task_result import Result
 from nornir_stack.selection.selectors import Selector, require_selector
 from nornir_stack.selection.unfiltered import filter_of, unfiltered
 
-MAX_WORKERS = 50  # unless Nornir's configuration has `num_workers`
 OBSERVE_TIMEOUT = 60.0
 # A read that times out has met a busy host. The connection to a dead one fails sooner, at the login or by its keepalive.
 _REACHED = (Status.FAILED, Status.TIMED_OUT)

@@ -27,7 +27,7 @@ from nornir_stack.errors import (
     UsageError,
 )
 from nornir_stack.execution.chain_parts import BoundTask, ChainData, Stage
-from nornir_stack.execution.placement import THIS_MACHINE, Placement
+from nornir_stack.execution.local_or_worker import THIS_MACHINE, Placement
 from nornir_stack.execution.retries import can_retry, merge_attempts, pause_after
 from nornir_stack.node.transfer_progress import ON_PROGRESS
 from nornir_stack.redaction.masking import redact

@@ -3,6 +3,8 @@
 import threading
 from collections.abc import Callable
 
+MAX_WORKERS = 50  # unless Nornir's configuration has `num_workers`
+
 
 class Slots:
     """Each thread of a pool has a slot, and the code of a task runs only in a thread with a slot.

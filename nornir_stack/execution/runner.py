@@ -20,14 +20,15 @@ from nornir_stack.changes.turns import Turns
 from nornir_stack.errors import CancelledError, DryRunUnknownError
 from nornir_stack.execution import locks
 from nornir_stack.execution.chain_parts import require_task
-from nornir_stack.execution.checks import give_turns
-from nornir_stack.execution.host_runner import MAX_WORKERS, HostRunner
+from nornir_stack.execution.deadline_runner import DeadlineRunner
+from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.host_tasks import call_with_changes, innermost_error, list_results, mark_as_unknown, task_report
 from nornir_stack.execution.nested_runs import require_no_outer_run
+from nornir_stack.execution.parallel_limit import MAX_WORKERS
 from nornir_stack.execution.run_context import RunContext
 from nornir_stack.execution.signals import SignalHandler, hide_traceback
+from nornir_stack.execution.stage_checks import give_turns
 from nornir_stack.execution.subtasks import accepts_dry_run
-from nornir_stack.execution.threads import DeadlineRunner
 from nornir_stack.node.unfinished_writes import call_task
 from nornir_stack.reports.report import Interrupted, Report
 from nornir_stack.results.events import Emitter

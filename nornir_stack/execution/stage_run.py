@@ -8,10 +8,10 @@ from functools import partial
 from nornir_stack.changes.deadlines import Deadline
 from nornir_stack.changes.turns import Turns
 from nornir_stack.execution.chain_parts import Stage, batches
-from nornir_stack.execution.checks import ask_guards, check_result, give_turns, wait_for_check
 from nornir_stack.execution.host_tasks import HostProgress, HostTasks, downgrade_dry_run_failures
 from nornir_stack.execution.processors import BatchProcessors
 from nornir_stack.execution.run_context import INTERRUPTED, RunContext
+from nornir_stack.execution.stage_checks import ask_guards, check_result, give_turns, wait_for_check
 from nornir_stack.results.report_data import HostReport, StageReport
 from nornir_stack.results.status import Status, worst_status
 from nornir_stack.selection.peers import explain_turns, separate_peers

@@ -10,7 +10,7 @@ from nornir.core.task import MultiResult, Task
 from nornir_stack.changes.deadlines import deadline_of
 from nornir_stack.changes.log import start_change_log
 from nornir_stack.changes.run_state import overlay_of, planned_of
-from nornir_stack.changes.watching import FORBIDS_CHANGES
+from nornir_stack.changes.unwatched_connections import FORBIDS_CHANGES
 from nornir_stack.errors import DryRunUnknownError
 from nornir_stack.execution.host_tasks import count_changes, innermost_error, list_results, mark_as_unknown
 from nornir_stack.signatures import signature_of

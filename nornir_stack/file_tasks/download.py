@@ -2,14 +2,14 @@
 
 import re
 
+from nornir_stack.command_limits import LONG_SECONDS
 from nornir_stack.commands import read_script, sh
 from nornir_stack.errors import UsageError
-from nornir_stack.file_tasks.arguments import check_attributes, file_path
+from nornir_stack.file_tasks.argument_checks import check_attributes, file_path
 from nornir_stack.file_tasks.upload import create_parent, read_target
 from nornir_stack.node import Node
 from nornir_stack.node.large_writes import install
 from nornir_stack.node.login_checks import guard_logins
-from nornir_stack.node.timeouts import LONG_SECONDS
 from nornir_stack.node.transfer_progress import show_transfer
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.remote_files.states import after_transfer

@@ -6,14 +6,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO
 
+from nornir_stack.command_limits import LONG_SECONDS
 from nornir_stack.commands import read_script, sh
 from nornir_stack.errors import NornirStackError, UsageError
-from nornir_stack.file_tasks.arguments import file_path
+from nornir_stack.file_tasks.argument_checks import file_path
 from nornir_stack.file_tasks.upload import read_target
 from nornir_stack.node import Node
-from nornir_stack.node.timeouts import LONG_SECONDS
 from nornir_stack.node.transfer_progress import Counter
-from nornir_stack.remote_files.shell import batches, file_commands
+from nornir_stack.remote_files.shell import file_commands, pieces_and_batches
 from nornir_stack.remote_files.states import FileState
 
 _READ_PART = file_commands.PATH_FUNCTIONS + file_commands.CHECKSUM_FUNCTION + read_script("read_part.sh")
@@ -83,7 +83,7 @@ def _receive(node: Node, path: str, now: FileState, file: BinaryIO, part: Path) 
         arrived = file.truncate(0)
     counter = Counter(arrived, now.size)
     while arrived < now.size:
-        size = min(batches.PIECE_BYTES, now.size - arrived)
+        size = min(pieces_and_batches.PIECE_BYTES, now.size - arrived)
         command = sh(_READ_PART, path, str(arrived), str(size), label=f"read a piece of {path}", secret_output=True)
         piece = node.host_files.send(command).out
         if len(piece) != size:

@@ -5,12 +5,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
+from nornir_stack.command_limits import CHANGE_SECONDS, LONG_SECONDS
 from nornir_stack.commands import Command, CommandError, read_script, sh
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.file_tasks.arguments import check_attributes, clean_path
+from nornir_stack.file_tasks.argument_checks import check_attributes, clean_path
 from nornir_stack.node import Node
 from nornir_stack.node.login_checks import guard_keys_in
-from nornir_stack.node.timeouts import CHANGE_SECONDS, LONG_SECONDS
 from nornir_stack.redaction.masking import redact_line
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.remote_files.states import has_other_attributes

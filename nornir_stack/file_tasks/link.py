@@ -2,7 +2,7 @@
 
 from nornir_stack.commands import read_script, sh
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.file_tasks.arguments import file_path
+from nornir_stack.file_tasks.argument_checks import file_path
 from nornir_stack.file_tasks.upload import create_parent
 from nornir_stack.node import Node
 from nornir_stack.node.login_checks import guard_logins

@@ -2,13 +2,13 @@
 
 import hashlib
 
+from nornir_stack.command_limits import LONG_SECONDS
 from nornir_stack.commands import Command, read_script, sh
 from nornir_stack.errors import RefusedError, UsageError
-from nornir_stack.file_tasks.arguments import check_attributes, clean_path, file_path
+from nornir_stack.file_tasks.argument_checks import check_attributes, clean_path, file_path
 from nornir_stack.file_tasks.upload import create_parent, read_target
 from nornir_stack.node import Node
 from nornir_stack.node.login_checks import guard_keys_in
-from nornir_stack.node.timeouts import LONG_SECONDS
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.remote_files.states import FileState, after_write, has_other_attributes, new_directory
 from nornir_stack.text import format_diff

@@ -4,12 +4,12 @@ import posixpath
 from functools import partial
 from pathlib import Path
 
-from nornir_stack.file_tasks.arguments import check_attributes, file_path
+from nornir_stack.command_limits import LONG_SECONDS
+from nornir_stack.file_tasks.argument_checks import check_attributes, file_path
 from nornir_stack.file_tasks.local_files import LocalFile, examining, local_file
 from nornir_stack.node import Node
 from nornir_stack.node.large_writes import install, send_pieces
 from nornir_stack.node.login_checks import guard_logins
-from nornir_stack.node.timeouts import LONG_SECONDS
 from nornir_stack.remote_files.comparison import plan_write
 from nornir_stack.remote_files.states import DIFF_BYTES, FileState, after_transfer, require_regular
 

@@ -5,7 +5,7 @@ from urllib.parse import urlsplit
 
 from nornir_stack.connections.libvirt import LibvirtConnection
 from nornir_stack.inventory.writer import InventoryData, to_host_names, to_plain_settings
-from nornir_stack.tasks.vm.hypervisor.describe import HypervisorDescription, describe_hypervisor
+from nornir_stack.tasks.vm.hypervisor.describe_as_settings import HypervisorDescription, describe_hypervisor
 from nornir_stack.text import join_words
 
 

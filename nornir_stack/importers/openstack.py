@@ -5,7 +5,7 @@ from typing import Any
 
 from nornir_stack.connections.openstack import OpenStackConnection
 from nornir_stack.inventory.writer import InventoryData, to_host_names
-from nornir_stack.tasks.openstack.nova.nodes.describe import CloudHost, list_cloud_hosts, list_flavors
+from nornir_stack.tasks.openstack.nova.nodes.list_cloud_hosts import CloudHost, list_cloud_hosts, list_flavors
 
 
 def read_cloud(cloud: str) -> InventoryData:

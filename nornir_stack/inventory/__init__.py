@@ -1,6 +1,6 @@
 """The inventory: YAML files in Nornir's format, checked before the first connection."""
 
-from nornir_stack.connections.routes import learned_keys_file
+from nornir_stack.connections.jump_hosts import learned_keys_file
 from nornir_stack.inventory.declared_secrets import environment_secrets
 from nornir_stack.inventory.loader import LoadedInventory, load
 from nornir_stack.inventory.network_settings import Network, Pool, reserved_addresses

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator
 
 from nornir_stack import validation as schema
-from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.problem_list import ProblemList
 from nornir_stack.inventory.roles import EVERYONE, EVERYONES_KEYS, Roles
 from nornir_stack.inventory.schedule_settings import ScheduleData, schedule_settings
 from nornir_stack.inventory.yaml_source import Source

@@ -8,7 +8,7 @@ from pathlib import Path
 from nornir.core.inventory import Defaults, Host, Inventory
 
 from nornir_stack.errors import SecretError
-from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.problem_list import ProblemList
 from nornir_stack.inventory.yaml_source import Problem
 from nornir_stack.redaction.masking import hide_in_outputs
 from nornir_stack.secret import Secret, describe_doubt, resolve_reference

@@ -6,9 +6,9 @@ from ipaddress import IPv4Address, IPv6Address
 
 from nornir.core.inventory import Host
 
-from nornir_stack.inventory.checks import SettingsByHost
+from nornir_stack.inventory.host_checks import SettingsByHost
 from nornir_stack.inventory.network_settings import Network
-from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.problem_list import ProblemList
 from nornir_stack.inventory.roles import Roles, has_role
 from nornir_stack.selection.selectors import role
 from nornir_stack.settings import AddressClaim, join_path

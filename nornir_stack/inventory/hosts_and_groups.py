@@ -9,11 +9,11 @@ from nornir.core.inventory import ConnectionOptions, Group, Groups, Hosts, Inven
 from pydantic import AfterValidator, BeforeValidator
 
 from nornir_stack import validation as schema
+from nornir_stack.connections.jump_hosts import RoutedDefaults
 from nornir_stack.connections.passwords import StackHost, plain_passwords
-from nornir_stack.connections.routes import RoutedDefaults
 from nornir_stack.inventory.connection_options import convert_extras, option_problems
 from nornir_stack.inventory.maximum_sizes import MAX_DEPTH, MAX_INHERITED_GROUPS, find_overgrown_group
-from nornir_stack.inventory.spelling import similar_files
+from nornir_stack.inventory.yaml_pitfalls import similar_files
 from nornir_stack.inventory.yaml_source import Problem, Source, read_source
 from nornir_stack.secret import Secret, is_reference
 from nornir_stack.selection.selectors import DeclaredGroups

@@ -13,10 +13,11 @@ from nornir.core.state import GlobalState
 from nornir_stack.connections.passwords import hide_inventory_passwords
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.errors import InventoryError
-from nornir_stack.inventory.checks import check_empty_logins, check_hostnames, check_names, check_settings
 from nornir_stack.inventory.common_keys import check_data, data_keys
+from nornir_stack.inventory.declared_routes import add_routes
 from nornir_stack.inventory.declared_secrets import check_declared_secrets, hide_declared_secrets
 from nornir_stack.inventory.host_address_checks import check_addresses
+from nornir_stack.inventory.host_checks import check_empty_logins, check_hostnames, check_names, check_settings
 from nornir_stack.inventory.hosts_and_groups import (
     FILE_NAMES,
     DataKeys,
@@ -32,14 +33,13 @@ from nornir_stack.inventory.network_settings import Network
 from nornir_stack.inventory.networks import read_networks
 from nornir_stack.inventory.nornir_config import ConfigError, ConfigFile
 from nornir_stack.inventory.plain_secrets import check_plain_secrets
-from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.problem_list import ProblemList
 from nornir_stack.inventory.roles import ExtraSettings, Roles, add_hostnames
-from nornir_stack.inventory.routes import add_routes
 from nornir_stack.inventory.unused_roles import check_unused_roles
 from nornir_stack.inventory.yaml_source import Problem
 from nornir_stack.quick_import import paused_garbage_collector
 lazy from nornir_stack.execution.dask.runner import DaskRunner
-lazy from nornir_stack.execution.host_runner import MAX_WORKERS
+lazy from nornir_stack.execution.parallel_limit import MAX_WORKERS
 lazy from nornir_stack.execution.runner import StackRunner
 
 

@@ -6,7 +6,7 @@ from typing import Any
 from nornir.core.inventory import Defaults, Host
 
 from nornir_stack.connections import login_parameters
-from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.problem_list import ProblemList
 
 _NEXT_TO_DATA = ("hostname", "username", "port", "connection_options")
 _IN_EXTRAS = ("sudo", "sudo_password", "known_hosts", "client_keys")

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.problem_list import ProblemList
 from nornir_stack.inventory.yaml_source import Problem, Source
 from nornir_stack.redaction.masking import PRIVATE_KEY_MARKER
 from nornir_stack.redaction.own_keys import URL_WITH_PASSWORD, is_plain_password

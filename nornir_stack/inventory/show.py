@@ -8,7 +8,7 @@ from typing import Any
 from nornir.core.inventory import Host
 
 from nornir_stack.connections import login_parameters
-from nornir_stack.connections.routes import jump_hosts_of
+from nornir_stack.connections.jump_hosts import jump_hosts_of
 from nornir_stack.inventory.address_plan import AddressOwner
 from nornir_stack.inventory.common_keys import data_keys
 from nornir_stack.inventory.loader import LoadedInventory

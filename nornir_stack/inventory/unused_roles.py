@@ -6,7 +6,7 @@ from nornir.core.inventory import Group
 
 from nornir_stack import validation as schema
 from nornir_stack.inventory.common_keys import OWN_KEYS
-from nornir_stack.inventory.problems import ProblemList
+from nornir_stack.inventory.problem_list import ProblemList
 from nornir_stack.inventory.roles import EVERYONE, Roles
 from nornir_stack.inventory.yaml_source import Source
 from nornir_stack.settings import Settings

@@ -16,7 +16,7 @@ from ruamel.yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 from ruamel.yaml.resolver import VersionedResolver
 
 from nornir_stack.errors import LaterFormatError, SecretError
-from nornir_stack.inventory import maximum_sizes, spelling
+from nornir_stack.inventory import maximum_sizes, yaml_pitfalls
 from nornir_stack.inventory.yaml_numbers import register_written_numbers
 from nornir_stack.redaction.masking import MASK, is_secret_key
 from nornir_stack.secret import Secret
@@ -192,7 +192,7 @@ def describe_yaml_error(error: MarkedYAMLError, lines: Sequence[str]) -> tuple[i
     above = "" if _KEY.match(shown) else next((line for line in reversed(lines[: max(number, 0)]) if _KEY.match(line)), "")
     text = ", ".join(filter(None, what))
     for near in range(max(number - 1, 0), number + 1):  # the parser often notices them one line later
-        if cause := spelling.describe_wrong_space(lines[near]):
+        if cause := yaml_pitfalls.describe_wrong_space(lines[near]):
             return near + 1, f"YAML: {cause}"
     if _MAY_BE_SECRET.search(above + shown):
         # The parser quotes the name of an alias or a tag, as which it reads a password that begins with * or !.
@@ -272,15 +272,15 @@ class _Reader:
         return value
 
     def _check_text(self, node: Node, path: DataPath) -> None:
-        if spelling.is_quoted_secret(node.value):
-            self.add_problem(node, spelling.QUOTED_REFERENCE)
+        if yaml_pitfalls.is_quoted_secret(node.value):
+            self.add_problem(node, yaml_pitfalls.QUOTED_REFERENCE)
         elif not node.value.isascii():
             written = "".join(self.text[node.start_mark.line : node.end_mark.line + 1])
-            if problem := spelling.describe_pasted(node.value, written):
+            if problem := yaml_pitfalls.describe_pasted(node.value, written):
                 # Hosts may have a password with exactly these bytes already.
                 may_be_meant = self.is_foreign(path) or any(map(is_secret_key, path[-1:]))
                 self.add_problem(node, problem, warning=may_be_meant)
-            elif (problem := spelling.describe_inner(node.value, written)) and not self.is_foreign(path):
+            elif (problem := yaml_pitfalls.describe_inner(node.value, written)) and not self.is_foreign(path):
                 self.add_problem(node, problem, warning=True)
 
     def _is_torn(self, node: MappingNode, number: int, path: DataPath) -> bool:

@@ -10,8 +10,9 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack.arguments import Duration, check_texts, parses_arguments
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.changes.run_state import RunState
+from nornir_stack.command_limits import CHANGE_SECONDS, READ_SECONDS
 from nornir_stack.commands import Command, Output, command
 from nornir_stack.connections import get_shell
 from nornir_stack.connections.command_log import send_logged
@@ -20,7 +21,6 @@ from nornir_stack.connections.shell.session import Account
 from nornir_stack.errors import DryRunUnknownError, RefusedError, TimedOutError
 from nornir_stack.node.file_access import HostFiles
 from nornir_stack.node.output_lines import OutputLines
-from nornir_stack.node.timeouts import CHANGE_SECONDS, READ_SECONDS
 from nornir_stack.rollback.lockout_commands import find_lockout_command
 from nornir_stack.secret import Secret
 from nornir_stack.selection.peers import require_no_peers

@@ -7,7 +7,7 @@ from typing import Any, Concatenate, cast
 from nornir.core.task import Task
 
 from nornir_stack.arguments import parses_arguments
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.changes.log import change_log_of, join_diffs
 from nornir_stack.errors import DryRunUnknownError
 from nornir_stack.results.task_result import Result

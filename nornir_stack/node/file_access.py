@@ -8,17 +8,17 @@ from pathlib import Path
 
 from nornir.core.task import Task
 
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.changes.log import Change
 from nornir_stack.changes.run_state import overlay_of
+from nornir_stack.command_limits import CHANGE_SECONDS, READ_SECONDS
 from nornir_stack.commands import Command, CommandError, Output
 from nornir_stack.connections.shell.connection import ShellConnection
 from nornir_stack.connections.shell.protocol import nonce
 from nornir_stack.errors import RefusedError
-from nornir_stack.node.timeouts import CHANGE_SECONDS, READ_SECONDS
 from nornir_stack.remote_files.comparison import FileChange
 from nornir_stack.remote_files.shell import attempts, file_commands
-from nornir_stack.remote_files.shell.batches import Step, in_batches, run_together
+from nornir_stack.remote_files.shell.pieces_and_batches import Step, in_batches, run_together
 from nornir_stack.remote_files.states import DIFF_BYTES, LINK, FileState, new_directory, require_regular
 from nornir_stack.secret import reveal
 

@@ -16,7 +16,7 @@ from nornir_stack.remote_files import ini
 from nornir_stack.remote_files.comparison import FileChange, plan_directory, plan_removal, plan_write
 from nornir_stack.remote_files.diffs import lost_lines
 from nornir_stack.remote_files.lines import edit_lines
-from nornir_stack.remote_files.shell import batches
+from nornir_stack.remote_files.shell import pieces_and_batches
 from nornir_stack.remote_files.shell.attempts import plain_directory, plain_write
 from nornir_stack.remote_files.shell.creation import join_creations
 from nornir_stack.remote_files.states import DIFF_BYTES, FileState, require_regular
@@ -96,7 +96,7 @@ class FileNode(BaseNode):
         """
         _require_content(path, content)
         size = len(reveal(content))
-        if size > batches.PIECE_BYTES:
+        if size > pieces_and_batches.PIECE_BYTES:
             return write_large(
                 self.host_files,
                 path,

@@ -4,13 +4,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
+from nornir_stack.command_limits import LONG_SECONDS
 from nornir_stack.commands import sh
 from nornir_stack.node.file_access import HostFiles
-from nornir_stack.node.timeouts import LONG_SECONDS
 from nornir_stack.node.transfer_progress import Counter
 from nornir_stack.remote_files.comparison import plan_attributes, require_text_mode
 from nornir_stack.remote_files.secret_modes import choose_mode
-from nornir_stack.remote_files.shell import batches, file_commands
+from nornir_stack.remote_files.shell import file_commands, pieces_and_batches
 from nornir_stack.remote_files.states import DIFF_BYTES, FileState, after_write, with_attributes
 from nornir_stack.secret import Secret, require_no_placeholder, reveal
 
@@ -74,5 +74,5 @@ def send_pieces(host: HostFiles, path: str, then: FileState, read_piece: Callabl
     arrived = append(b"")
     counter = Counter(arrived, then.size)
     while arrived < then.size:
-        arrived = append(read_piece(arrived, batches.PIECE_BYTES))
+        arrived = append(read_piece(arrived, pieces_and_batches.PIECE_BYTES))
         counter.count(arrived)

@@ -11,7 +11,7 @@ from typing import Any
 
 from nornir.core.task import Result, Task
 
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.changes.log import change_log_of
 from nornir_stack.paths import state_folder
 

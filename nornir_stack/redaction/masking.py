@@ -5,7 +5,7 @@ import threading
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Self
 
-from nornir_stack.redaction.spellings import MIN_LENGTH, is_weak, list_encodings, list_escapes
+from nornir_stack.redaction.secret_encodings import MIN_LENGTH, is_weak, list_encodings, list_escapes
 
 MASK = "********"
 _LEADING_KEYWORD = r"(?i:pass(word|wd|phrase)?|secret|token)[ \t=:'\"]+"  # as in Redis's `requirepass WORD`

@@ -8,7 +8,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from nornir_stack.redaction.masking import MASK, SecretText, hide_secrets, redact_line, redact_lines
-from nornir_stack.redaction.spellings import is_weak
+from nornir_stack.redaction.secret_encodings import is_weak
 from nornir_stack.remote_files.states import LINK, FileState
 from nornir_stack.secret import reveal
 

@@ -15,7 +15,7 @@ from nornir.core.task import Task
 
 from nornir_stack.redaction.masking import MASK, SecretText, contains_secret
 from nornir_stack.redaction.reveals import frames_from, is_library, revealed_by, revealed_for
-from nornir_stack.redaction.spellings import find_spellings, is_weak
+from nornir_stack.redaction.secret_encodings import find_spellings, is_weak
 from nornir_stack.remote_files.secret_modes import split_windows
 from nornir_stack.secret import Secret, reveal
 

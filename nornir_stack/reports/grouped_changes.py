@@ -7,7 +7,7 @@ from itertools import groupby
 
 lazy from rich.text import Text
 
-from nornir_stack.reports.formatting import color_diff, on_hosts
+from nornir_stack.reports.symbols_and_colors import color_diff, on_hosts
 from nornir_stack.results.report_data import ReportData, StageReport, TaskReport
 from nornir_stack.text import join_words
 

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from urllib.parse import quote
 
-from nornir_stack.reports.formatting import status_symbol, status_text
 from nornir_stack.reports.headline import Failure, find_failures, headline
 from nornir_stack.reports.html import Cell, render_page, render_table, verdict
+from nornir_stack.reports.symbols_and_colors import status_symbol, status_text
 from nornir_stack.results.report_data import ReportData
 from nornir_stack.results.status import Status
 from nornir_stack.text import format_duration, format_time

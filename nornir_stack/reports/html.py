@@ -15,9 +15,9 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
 from nornir.core import Nornir
 
-from nornir_stack.reports.formatting import status_symbol, status_text
 from nornir_stack.reports.headline import advice, answer_of, headline, short_summary
 from nornir_stack.reports.summary import summary_line
+from nornir_stack.reports.symbols_and_colors import status_symbol, status_text
 from nornir_stack.reports.terminal import count_changes, format_start_time, sections
 from nornir_stack.reports.timeline import build_timeline
 from nornir_stack.reports.value_tables import answer_table, cell_style, final_values, rows_by_field, split_table, value_fields

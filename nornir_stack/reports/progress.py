@@ -12,9 +12,9 @@ from rich.progress import Progress, ProgressColumn, SpinnerColumn, Task, TaskID
 from rich.table import Column
 from rich.text import Text
 
-from nornir_stack.reports.formatting import ABORTING, count_hosts, escape_unencodable, format_transfer, stage_status
 from nornir_stack.reports.is_notebook import notebook_shell
-from nornir_stack.reports.tree import Tree
+from nornir_stack.reports.stage_tree import Tree
+from nornir_stack.reports.symbols_and_colors import ABORTING, count_hosts, escape_unencodable, format_transfer, stage_status
 from nornir_stack.results.events import Event, Listener
 from nornir_stack.results.status import Status
 from nornir_stack.text import format_clock, format_duration

@@ -3,7 +3,7 @@
 import time
 from dataclasses import dataclass, field, replace
 
-from nornir_stack.reports.formatting import ABORTING, format_transfer
+from nornir_stack.reports.symbols_and_colors import ABORTING, format_transfer
 from nornir_stack.results.events import Event
 from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport
 from nornir_stack.results.status import Status, worst_status

@@ -4,8 +4,8 @@ import re
 
 lazy from rich.text import Text
 
-from nornir_stack.reports.formatting import count_statuses, format_hosts
 from nornir_stack.reports.headline import Failure, answer_of, find_failures, incomplete_hosts, list_tasks, next_step
+from nornir_stack.reports.symbols_and_colors import count_statuses, format_hosts
 from nornir_stack.results.report_data import ReportData, StageReport, unreached_hosts
 from nornir_stack.results.status import Status
 from nornir_stack.text import advised_chain, format_count, format_duration, shorten_list

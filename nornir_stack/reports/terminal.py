@@ -8,11 +8,11 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from nornir_stack.reports.formatting import color_diff, count_hosts, escape_unencodable, stage_status, status_style
 from nornir_stack.reports.grouped_changes import plan_lines
 from nornir_stack.reports.headline import advice
+from nornir_stack.reports.stage_tree import tree_lines
 from nornir_stack.reports.summary import summary_line, summary_lines
-from nornir_stack.reports.tree import tree_lines
+from nornir_stack.reports.symbols_and_colors import color_diff, count_hosts, escape_unencodable, stage_status, status_style
 from nornir_stack.reports.value_tables import value_rows
 from nornir_stack.results.report_data import HostReport, ReportData, StageReport, TaskReport, unreached_hosts
 from nornir_stack.results.status import Status

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from nornir_stack.errors import UsageError
-from nornir_stack.scheduler.jobs import Job
+from nornir_stack.scheduler.jobs_and_times import Job
 from nornir_stack.stored_formats import StoredFormat
 
 UNITS = Path("/etc/systemd/system")

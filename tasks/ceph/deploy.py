@@ -13,14 +13,14 @@ from nornir_stack.tasks.ceph.health.problems import (
     service_problems,
 )
 from nornir_stack.tasks.ceph.health.state import cluster_state
-from nornir_stack.tasks.ceph.osds.create import host_storage, osds
-from nornir_stack.tasks.ceph.osds.plan import (
+from nornir_stack.tasks.ceph.osds.choose_disks import (
     HostStorage,
     check_storage,
     list_disks_to_wipe,
     single_copy_blockers,
     undeclared_osd_warnings,
 )
+from nornir_stack.tasks.ceph.osds.create import host_storage, osds
 from nornir_stack.tasks.ceph.pools import raise_copies
 from nornir_stack.tasks.ceph.settings import CEPH, COPY_SECONDS, ceph_hosts, count_copies
 from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid

@@ -12,8 +12,8 @@ from nornir_stack.tasks.ceph.cluster.monitors import monitor_state
 from nornir_stack.tasks.ceph.deploy import check_disks, check_hosts, complete_cluster, require_hosts_admitted
 from nornir_stack.tasks.ceph.health.problems import NO_ANSWER
 from nornir_stack.tasks.ceph.health.state import cluster_state
+from nornir_stack.tasks.ceph.osds.choose_disks import FILE, HostStorage, check_storage, list_disks_to_wipe
 from nornir_stack.tasks.ceph.osds.erase import erase_old_disk
-from nornir_stack.tasks.ceph.osds.plan import FILE, HostStorage, check_storage, list_disks_to_wipe
 from nornir_stack.tasks.ceph.settings import CEPH, COPY_SECONDS, count_copies
 from nornir_stack.tasks.ceph.space_limits import BACKFILLFULL
 from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND

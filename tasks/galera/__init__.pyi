@@ -19,8 +19,8 @@ from .list_backups import list_backups as list_backups
 from .listener_probe import ListenerProbe as ListenerProbe
 from .listener_probe import probe_listener as probe_listener
 from .member.declared import DB as DB
-from .member.metrics import MemberMetrics as MemberMetrics
-from .member.metrics import metrics as metrics
+from .member.metrics_and_thresholds import MemberMetrics as MemberMetrics
+from .member.metrics_and_thresholds import metrics as metrics
 from .member.observe import member_status as member_status
 from .planning.member import Member as Member
 from .recover import recover as recover

@@ -12,18 +12,18 @@ from nornir_stack.tasks.galera.backups.observe import choose_place
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.health_endpoint import drain
-from nornir_stack.tasks.galera.member.actions import discard_data
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.disk_space import archive_blockers, join_blockers, read_disk_space
-from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.member.inspect_links import inspect_member
 from nornir_stack.tasks.galera.member.observe import member_status
+from nornir_stack.tasks.galera.member.start_and_stop import discard_data
 from nornir_stack.tasks.galera.member.time_limits import EXPEL_SECONDS
-from nornir_stack.tasks.galera.planning.compatibility import parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.health import stop_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import Decision, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.planning.stalls import UNDRAIN
+from nornir_stack.tasks.galera.planning.upgrade_blockers import parse_version, sst_version_problems
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.setup.install import enable_service, install_packages, open_galera_ports, write_config
@@ -33,7 +33,7 @@ from nornir_stack.tasks.galera.steps.checks import (
     health_stage,
     require_members_admitted,
 )
-from nornir_stack.tasks.galera.steps.stages import PlanContext, describe_archive, start_members
+from nornir_stack.tasks.galera.steps.plan_to_stages import PlanContext, describe_archive, start_members
 
 
 @chain("galera.add_member", hosts=DB | ARBITRATOR)

@@ -9,7 +9,7 @@ from nornir_stack import Check, Node, RefusedError, Result, Run, Secret, Survey,
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.member.datadir import clear_bootstrap_leftovers
 from nornir_stack.tasks.galera.member.declared import DB, member_addresses
-from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.member.inspect_links import inspect_member
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import Arbitrator, product_on

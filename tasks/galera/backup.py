@@ -6,6 +6,15 @@ from functools import partial
 
 from nornir_stack import Chain, Check, RefusedError, Run, Stage, Survey, UsageError, bind, chain, hosts, parses_arguments
 from nornir_stack.secret import require_no_doubt
+from nornir_stack.tasks.galera.backups.backup_plan import (
+    BackupInputs,
+    BackupPlan,
+    backup_blockers,
+    choose_source,
+    expired_backups,
+    previous_label,
+    rolling_targets,
+)
 from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, can_stream, start_stream, stop_receiver, stop_stream
 from nornir_stack.tasks.galera.backups.bucket import (
     UNENCRYPTED_PROBLEM,
@@ -24,18 +33,9 @@ from nornir_stack.tasks.galera.backups.observe import (
     observe_host,
     product_blockers,
 )
-from nornir_stack.tasks.galera.backups.plan import (
-    BackupInputs,
-    BackupPlan,
-    backup_blockers,
-    choose_source,
-    expired_backups,
-    previous_label,
-    rolling_targets,
-)
 from nornir_stack.tasks.galera.backups.second_copy import SecondCopy, plan_second_copy, second_copy_chain
 from nornir_stack.tasks.galera.backups.take_backup import install_tools, receive_backup, take_backup
-from nornir_stack.tasks.galera.backups.verify import delete_backups, remove_failed, remove_unfinished, verify_backup
+from nornir_stack.tasks.galera.backups.verify_and_delete import delete_backups, remove_failed, remove_unfinished, verify_backup
 from nornir_stack.tasks.galera.check_schema import incomplete_backup_warnings, list_local_tables
 from nornir_stack.tasks.galera.compare_members import compare
 from nornir_stack.tasks.galera.member.declared import DB
@@ -43,7 +43,7 @@ from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.planning.restart_order import member_survey
 from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
 from nornir_stack.tasks.galera.steps.checks import is_ready
-from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
+from nornir_stack.tasks.galera.steps.read_restart_facts import observe_target
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 from nornir_stack.tasks.storage.door import new_tls_identity
 

@@ -11,15 +11,15 @@ from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.health_endpoint import drain, health_endpoint
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
-from nornir_stack.tasks.galera.member.service import start_service, stop_service
+from nornir_stack.tasks.galera.member.server_unit import start_service, stop_service
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.restart_order import left_drained, restart_targets, start_command, stop_blockers
 from nornir_stack.tasks.galera.setup.certificates import certificates
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
 from nornir_stack.tasks.galera.setup.install import declared_config, open_galera_ports, write_config
 from nornir_stack.tasks.galera.steps.checks import check_replication, has_joined
-from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
-from nornir_stack.tasks.galera.steps.rolling import return_to_service, safe_to_stop, still_drained
+from nornir_stack.tasks.galera.steps.drain_and_restart import return_to_service, safe_to_stop, still_drained
+from nornir_stack.tasks.galera.steps.read_restart_facts import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, configure_haproxy, set_backend_state
 from nornir_stack.tasks.networking.door import NetworkSettings, apply_links
 

@@ -7,10 +7,10 @@ from nornir_stack.tasks.galera.comparison.compare import Comparison, compare_ser
 from nornir_stack.tasks.galera.comparison.record import write_record
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.upgrade_blockers import parse_version
 
 _LONGEST_SECONDS = 7 * 86400.0  # each statement has its own limit
 

@@ -6,15 +6,15 @@ from functools import partial
 
 from nornir_stack import RefusedError, Run, Survey, bind, chain, hosts, join_words
 from nornir_stack.tasks import system
-from nornir_stack.tasks.galera.backups.markers import require_no_unfinished_restore
+from nornir_stack.tasks.galera.backups.restore_markers import require_no_unfinished_restore
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.client_view.heartbeat import create_heartbeat
 from nornir_stack.tasks.galera.member.declared import DB, get_vendor
 from nornir_stack.tasks.galera.member.observe import last_member_status, member_status, member_status_for_start
 from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
-from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import Blocked, Decision
+from nornir_stack.tasks.galera.planning.upgrade_blockers import parse_version
 from nornir_stack.tasks.galera.settings import PARSEC_RELEASE
 from nornir_stack.tasks.galera.setup.accounts import account_differences, sync_accounts
 from nornir_stack.tasks.galera.setup.certificates import certificates
@@ -38,8 +38,8 @@ from nornir_stack.tasks.galera.steps.checks import (
     require_members_admitted,
     require_result,
 )
-from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, observe_maintenance
-from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
+from nornir_stack.tasks.galera.steps.plan_to_stages import PlanContext, start_members
+from nornir_stack.tasks.galera.steps.read_restart_facts import MemberMaintenance, observe_maintenance
 
 
 @chain("galera.deploy", hosts=DB)

@@ -3,7 +3,10 @@
 Other domains use these to deploy, back up and judge a cluster, and to give their services accounts in it.
 """
 
-lazy from nornir_stack.tasks.galera.backups.embedded import manifest_problem as database_manifest_problem, plan_embedded_backup
+lazy from nornir_stack.tasks.galera.backups.in_cloud_backup import (
+    manifest_problem as database_manifest_problem,
+    plan_embedded_backup,
+)
 lazy from nornir_stack.tasks.galera.backups.observe import product_blockers as database_product_blockers
 lazy from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest
 lazy from nornir_stack.tasks.galera.deploy import deploy as deploy_galera, form_cluster as form_galera_cluster, prepare_members
@@ -33,7 +36,7 @@ lazy from nornir_stack.tasks.galera.setup.install import (
 lazy from nornir_stack.tasks.galera.setup.owned_databases import create_owned_databases
 lazy from nornir_stack.tasks.galera.steps.checks import first_synced
 lazy from nornir_stack.tasks.galera.steps.maintenance_hooks import MEMBER_UPKEEP
-lazy from nornir_stack.tasks.galera.steps.rolling import return_to_service as return_member_to_service
+lazy from nornir_stack.tasks.galera.steps.drain_and_restart import return_to_service as return_member_to_service
 lazy from nornir_stack.tasks.galera.steps.shutdown import (
     SHUTDOWN_HOSTS as DATABASE_SHUTDOWN_HOSTS,
     SKIPPED as SKIPPED_HOSTS,

@@ -20,8 +20,8 @@ from nornir_stack.tasks.galera.setup.certificates import (
 )
 from nornir_stack.tasks.galera.setup.install import write_config
 from nornir_stack.tasks.galera.steps.checks import check_replication
-from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
-from nornir_stack.tasks.galera.steps.rolling import member_chain
+from nornir_stack.tasks.galera.steps.drain_and_restart import member_chain
+from nornir_stack.tasks.galera.steps.read_restart_facts import RollingTarget, observe_target
 from nornir_stack.tasks.keys.door import new_authority
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 

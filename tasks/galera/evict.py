@@ -2,9 +2,9 @@
 
 from nornir_stack import Run, chain, hosts
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.member.inspect_links import inspect_member
 from nornir_stack.tasks.galera.planning.stalls import eviction_blockers
-from nornir_stack.tasks.galera.steps.stages import eviction_stage
+from nornir_stack.tasks.galera.steps.plan_to_stages import eviction_stage
 
 
 @chain("galera.evict", hosts=DB)

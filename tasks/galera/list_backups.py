@@ -17,13 +17,13 @@ from nornir_stack.tasks.galera.backups.catalog import (
     restore_chain,
     unread_store_problems,
 )
+from nornir_stack.tasks.galera.backups.choose_backup import OTHER_PLACE, lost_stream_problems
+from nornir_stack.tasks.galera.backups.choose_cluster import timeline_problems
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.integrity import check_bucket, check_store
-from nornir_stack.tasks.galera.backups.lineage import timeline_problems
 from nornir_stack.tasks.galera.backups.observe import choose_place, has_site_backup, product_blockers
-from nornir_stack.tasks.galera.backups.recovery import OTHER_PLACE, lost_stream_problems
-from nornir_stack.tasks.galera.backups.releases import can_restore, release_of
 from nornir_stack.tasks.galera.backups.restorable_times import describe_windows, find_windows
+from nornir_stack.tasks.galera.backups.same_release import can_restore, release_of
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.galera.planning.member import Member

@@ -8,13 +8,13 @@ from nornir_stack import ConnectReason, Run, Survey, chain, join_words
 from nornir_stack.tasks.galera.backups.restore_run import forget_restore
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.member.inspect_links import inspect_member
 from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.plan import Blocked, Decision, StartPlan
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery, plan_unblocking
 from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members, members_except
-from nornir_stack.tasks.galera.steps.stages import PlanContext, start_members
+from nornir_stack.tasks.galera.steps.plan_to_stages import PlanContext, start_members
 
 _ALL_EMPTY = (
     "No member has a database server. To get the data back, run galera.restore until=latest."

@@ -12,13 +12,13 @@ from nornir_stack.tasks.galera.backups.observe import choose_place
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, member_status, read_member
-from nornir_stack.tasks.galera.member.service import stop_service
+from nornir_stack.tasks.galera.member.server_unit import stop_service
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.planning.health import removal_problems
 from nornir_stack.tasks.galera.planning.restart_order import start_command, stop_blockers
 from nornir_stack.tasks.galera.setup.cluster_address import update_cluster_address
-from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
-from nornir_stack.tasks.galera.steps.rolling import safe_to_stop, still_drained
+from nornir_stack.tasks.galera.steps.drain_and_restart import safe_to_stop, still_drained
+from nornir_stack.tasks.galera.steps.read_restart_facts import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, set_backend_state
 
 

@@ -10,9 +10,10 @@ from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.backup import backup_after_change, backup_before_change
 from nornir_stack.tasks.galera.backups.cloud_secret import CONTROLLER, check_age_of_secret
 from nornir_stack.tasks.galera.backups.fetch import fetch_stages
-from nornir_stack.tasks.galera.backups.markers import RestoreMarker
 from nornir_stack.tasks.galera.backups.observe import backup_hosts, choose_place
-from nornir_stack.tasks.galera.backups.replacement import replace_data
+from nornir_stack.tasks.galera.backups.point_in_time import future_problems, parse_target
+from nornir_stack.tasks.galera.backups.replace_data import replace_data
+from nornir_stack.tasks.galera.backups.restore_markers import RestoreMarker
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import RestorePlan, RestoreRequest, decide_restore, member_survey
 from nornir_stack.tasks.galera.backups.restore_run import (
@@ -23,7 +24,6 @@ from nornir_stack.tasks.galera.backups.restore_run import (
     read_placed,
 )
 from nornir_stack.tasks.galera.backups.return_to_service import check_clients, enable_restored_events, open_to_clients
-from nornir_stack.tasks.galera.backups.target import future_problems, parse_target
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.list_backups import read_stores
 from nornir_stack.tasks.galera.member.observe import last_member_status
@@ -47,7 +47,7 @@ from nornir_stack.tasks.galera.setup.install import (
 )
 from nornir_stack.tasks.galera.steps.alive_check import lost_member_stages
 from nornir_stack.tasks.galera.steps.checks import check_replication, describe_cluster, members_except
-from nornir_stack.tasks.galera.steps.stages import PlanContext, build_stages, start_members
+from nornir_stack.tasks.galera.steps.plan_to_stages import PlanContext, build_stages, start_members
 
 
 @parses_arguments

@@ -20,14 +20,14 @@ from nornir_stack import (
     read_text,
     sh,
 )
+from nornir_stack.tasks.galera.backups.choose_backup import describe_recovery
 from nornir_stack.tasks.galera.backups.fetch import UNIT, fetch_stages, remove_staging, staging_folder
 from nornir_stack.tasks.galera.backups.observe import choose_place, product_blockers
+from nornir_stack.tasks.galera.backups.point_in_time import Target, future_problems, parse_target
 from nornir_stack.tasks.galera.backups.private_restore import PrivateRestore, choose_private_restore
-from nornir_stack.tasks.galera.backups.recovery import describe_recovery
 from nornir_stack.tasks.galera.backups.replay import PRIVATE_SERVER, prepare_to_target, read_progress
 from nornir_stack.tasks.galera.backups.restore_observe import read_restore_inputs
 from nornir_stack.tasks.galera.backups.restore_plan import least_space
-from nornir_stack.tasks.galera.backups.target import Target, future_problems, parse_target
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.storage.door import run_transient_unit
 

@@ -7,14 +7,14 @@ from dataclasses import dataclass, replace
 from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, parses_arguments, sh
-from nornir_stack.tasks.galera.backups.binlogs import binlog_number
 from nornir_stack.tasks.galera.backups.catalog import Backup
+from nornir_stack.tasks.galera.backups.choose_backup import describe_recovery
+from nornir_stack.tasks.galera.backups.choose_cluster import timeline_problems
 from nornir_stack.tasks.galera.backups.fetch import fetch_stages, remove_staging, source_folder, staging_folder
-from nornir_stack.tasks.galera.backups.lineage import timeline_problems
+from nornir_stack.tasks.galera.backups.find_binlogs import binlog_number
 from nornir_stack.tasks.galera.backups.log_index import Entry, Track
 from nornir_stack.tasks.galera.backups.observe import backup_hosts, choose_place
 from nornir_stack.tasks.galera.backups.private_restore import PrivateRestore, choose_drill
-from nornir_stack.tasks.galera.backups.recovery import describe_recovery
 from nornir_stack.tasks.galera.backups.replay import (
     plan_to_target,
     prepare_backups,

@@ -8,13 +8,13 @@ from nornir_stack import Node, Result, Run, Survey, bind, chain
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_member, require_no_leftovers
-from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.restart_order import plan_restart_order
+from nornir_stack.tasks.galera.planning.upgrade_blockers import pending_other_release
 from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade, refresh_package_lists, replace_server
 from nornir_stack.tasks.galera.steps.checks import check_replication, conclude_with_members
-from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
-from nornir_stack.tasks.galera.steps.rolling import member_chain
+from nornir_stack.tasks.galera.steps.drain_and_restart import member_chain
+from nornir_stack.tasks.galera.steps.read_restart_facts import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 
 _PREFLIGHT_SECONDS = 180.0  # package managers may answer slowly

@@ -7,9 +7,9 @@ from nornir.core.task import Task
 
 from nornir_stack import Duration, Node, RefusedError, Result, Run, Survey, bind, chain, hosts, join_words
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
-from nornir_stack.tasks.galera.backups.markers import unfinished_restore_problems
+from nornir_stack.tasks.galera.backups.restore_markers import unfinished_restore_problems
 from nornir_stack.tasks.galera.client_view.heartbeat import read_heartbeat_password, try_as_client
-from nornir_stack.tasks.galera.client_view.verdict import (
+from nornir_stack.tasks.galera.client_view.status_headline import (
     ClientView,
     client_path_problems,
     describe_effect,
@@ -20,7 +20,7 @@ from nornir_stack.tasks.galera.comparison.record import list_recorded_difference
 from nornir_stack.tasks.galera.list_backups import local_backups, place_problems
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.ist_window import describe_ist_window
-from nornir_stack.tasks.galera.member.metrics import (
+from nornir_stack.tasks.galera.member.metrics_and_thresholds import (
     MemberMetrics,
     Thresholds,
     format_metrics,

@@ -10,13 +10,15 @@ from nornir_stack import Check, MySqlClient, Node, Result, Run, Survey, UsageErr
 from nornir_stack.tasks.galera.backup import backup_after_change, backup_before_change
 from nornir_stack.tasks.galera.backups.catalog import unread_store_problems
 from nornir_stack.tasks.galera.backups.observe import choose_place
-from nornir_stack.tasks.galera.backups.releases import release_of
+from nornir_stack.tasks.galera.backups.same_release import release_of
 from nornir_stack.tasks.galera.check_tls import tls_preflight
 from nornir_stack.tasks.galera.list_backups import read_stores
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers, serves_cloud
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, require_no_leftovers
 from nornir_stack.tasks.galera.member.time_limits import RETURN_SECONDS
-from nornir_stack.tasks.galera.planning.compatibility import (
+from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.restart_order import RestartStep, stop_blockers
+from nornir_stack.tasks.galera.planning.upgrade_blockers import (
     SNAPSHOT_ISOLATION,
     UpgradePreflight,
     downgrade_problems,
@@ -26,8 +28,6 @@ from nornir_stack.tasks.galera.planning.compatibility import (
     upgrade_blockers,
     upgrade_warnings,
 )
-from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.galera.planning.restart_order import RestartStep, stop_blockers
 from nornir_stack.tasks.galera.planning.upgrade_order import (
     NO_RELEASE,
     UpgradeState,
@@ -43,9 +43,9 @@ from nornir_stack.tasks.galera.setup.package_upgrade import read_upgrade, replac
 from nornir_stack.tasks.galera.setup.refused_options import normalize_name
 from nornir_stack.tasks.galera.setup.repository import configure_repository
 from nornir_stack.tasks.galera.steps.checks import check_replication
-from nornir_stack.tasks.galera.steps.restart_preflight import observe_target
-from nornir_stack.tasks.galera.steps.rolling import member_chain
-from nornir_stack.tasks.galera.steps.upgrade_preflight import observe_preflight
+from nornir_stack.tasks.galera.steps.drain_and_restart import member_chain
+from nornir_stack.tasks.galera.steps.read_restart_facts import observe_target
+from nornir_stack.tasks.galera.steps.read_upgrade_facts import observe_preflight
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 
 _PREFLIGHT_SECONDS = 300.0  # package managers may answer slowly

@@ -13,15 +13,16 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from nornir_stack import Node, Secret, find_text, write_own_file
+from nornir_stack.tasks.keys.certificate_lifetimes import (
+    AUTHORITY_VALIDITY,
+    BROWSER_VALIDITY,
+    LIMITED_VALIDITY,
+    RENEWAL,
+    VALIDITY,
+)
 from nornir_stack.value_parsers import as_address, parse_network
 
-RENEWAL = timedelta(days=30)  # at the latest. A certificate is renewed in the last quarter of its life
 _CLOCK_ERROR = timedelta(days=1)  # of a host
-# A member with an expired certificate cannot join. Commands renew certificates, so the validity must exceed the time between two runs.
-_VALIDITY = timedelta(days=5 * 365)
-_BROWSER_VALIDITY = timedelta(days=820)  # Apple's systems refuse certificates of more than 825 days (support.apple.com/103769)
-_AUTHORITY_VALIDITY = timedelta(days=30 * 365)
-_LIMITED_VALIDITY = timedelta(days=10 * 365)  # of a CA that users import
 _NAME = "nornir-stack CA"
 _MAX_COMMON_NAME = 64  # RFC 5280, ub-common-name
 # A CA without a limit for names could sign any. And without a name in a certificate, clients take its common name for one.
@@ -43,7 +44,7 @@ _CA_USAGE = x509.KeyUsage(
 
 def new_authority() -> Secret:
     """Generate the key and the certificate of a CA, both in PEM."""
-    return _signed(_NAME, ec.generate_private_key(ec.SECP256R1()), None, _AUTHORITY_VALIDITY)
+    return _signed(_NAME, ec.generate_private_key(ec.SECP256R1()), None, AUTHORITY_VALIDITY)
 
 
 def derive_authority(secret: Secret, permitted: Sequence[str] = ()) -> Secret:
@@ -61,9 +62,9 @@ def derive_authority(secret: Secret, permitted: Sequence[str] = ()) -> Secret:
     identifier = x509.SubjectKeyIdentifier.from_public_key(key.public_key()).digest.hex()
     name = f"{_NAME} {identifier[:8]}"
     if not permitted:
-        return _signed(name, key, None, _AUTHORITY_VALIDITY)
+        return _signed(name, key, None, AUTHORITY_VALIDITY)
     subtrees = [_subtree(text) for text in dict.fromkeys((*permitted, _NO_NAME))]
-    return _signed(name, key, None, _LIMITED_VALIDITY, [x509.NameConstraints(subtrees, None), _PURPOSES])
+    return _signed(name, key, None, LIMITED_VALIDITY, [x509.NameConstraints(subtrees, None), _PURPOSES])
 
 
 def _subtree(text: str) -> x509.GeneralName:
@@ -83,13 +84,13 @@ def sign_certificate(authority: Secret, *names: str, for_browsers: bool = False)
     """
     key = ec.generate_private_key(ec.SECP256R1())
     if not for_browsers:
-        return _signed(names[0], key, authority, _VALIDITY)
+        return _signed(names[0], key, authority, VALIDITY)
     subjects = [_general_name(name) for name in names]
     domains = [name.value for name in subjects if isinstance(name, x509.DNSName) and len(name.value) <= _MAX_COMMON_NAME]
     if not domains:
         domains = [_NO_NAME]
         subjects.append(x509.DNSName(_NO_NAME))
-    return _signed(domains[0], key, authority, _BROWSER_VALIDITY, [x509.SubjectAlternativeName(subjects), _PURPOSES])
+    return _signed(domains[0], key, authority, BROWSER_VALIDITY, [x509.SubjectAlternativeName(subjects), _PURPOSES])
 
 
 def _signed(

@@ -1,8 +1,8 @@
+from .backend_states import HaproxyState as HaproxyState
+from .backend_states import backend_status as backend_status
+from .backend_states import set_server as set_server
 from .deploy import deploy as deploy
 from .haproxy import haproxy as haproxy
-from .haproxy_runtime import HaproxyState as HaproxyState
-from .haproxy_runtime import backend_status as backend_status
-from .haproxy_runtime import set_server as set_server
 from .keepalived import VirtualIpStatus as VirtualIpStatus
 from .keepalived import keepalived as keepalived
 from .keepalived import virtual_ip_status as virtual_ip_status

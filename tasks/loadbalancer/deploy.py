@@ -7,9 +7,9 @@ from nornir.core.task import Task
 
 from nornir_stack import Check, Duration, Node, Result, Run, Survey, bind, chain, hosts, join_words, probe_port, settings_of
 from nornir_stack.tasks import system
+from nornir_stack.tasks.loadbalancer.backend_states import backend_problems, backend_status
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import list_backends
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_problems, backend_status
 from nornir_stack.tasks.loadbalancer.keepalived import (
     change_blockers,
     change_order,

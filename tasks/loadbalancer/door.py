@@ -10,7 +10,7 @@ lazy from nornir_stack.tasks.loadbalancer.haproxy import (
     install_on_new_host as install_haproxy,
 )
 lazy from nornir_stack.tasks.loadbalancer.haproxy_config import CLOUD_PROXY_PORT, find_listener
-lazy from nornir_stack.tasks.loadbalancer.haproxy_runtime import (
+lazy from nornir_stack.tasks.loadbalancer.backend_states import (
     AdminState as BackendAdminState,
     HaproxyState,
     backend_status,
@@ -28,4 +28,4 @@ lazy from nornir_stack.tasks.loadbalancer.settings import (
     check_ports as health_check_ports,
     load_balancers,
 )
-lazy from nornir_stack.tasks.loadbalancer.virtual_ip import ADDRESS_UNITS as VIRTUAL_IP_UNITS
+lazy from nornir_stack.tasks.loadbalancer.single_virtual_ip import ADDRESS_UNITS as VIRTUAL_IP_UNITS

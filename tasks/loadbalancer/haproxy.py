@@ -7,6 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, command, has_file, observe, settings_of, sh, write_own_file
 from nornir_stack.tasks import system
+from nornir_stack.tasks.loadbalancer.backend_states import ending_writer_sessions, query_socket, read_socket
 from nornir_stack.tasks.loadbalancer.haproxy_config import (
     CHROOT,
     CONFIG,
@@ -16,10 +17,14 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import (
     read_foreign_part,
     render_config,
 )
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import ending_writer_sessions, query_socket, read_socket
-from nornir_stack.tasks.loadbalancer.server_states import forced_states, parse_states, read_saved_states, save_forced_states
+from nornir_stack.tasks.loadbalancer.haproxy_state_file import (
+    forced_states,
+    parse_states,
+    read_saved_states,
+    save_forced_states,
+)
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
-from nornir_stack.tasks.loadbalancer.virtual_ip import allow_nonlocal_bind, public_address, virtual_address
+from nornir_stack.tasks.loadbalancer.single_virtual_ip import allow_nonlocal_bind, public_address, virtual_address
 from nornir_stack.tasks.system.door import get_family
 from nornir_stack.text import parse_pairs
 

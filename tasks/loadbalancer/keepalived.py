@@ -42,7 +42,7 @@ from nornir_stack.tasks.loadbalancer.keepalived_config import (
 )
 from nornir_stack.tasks.loadbalancer.lan_watch import watch_lan
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER, PEER_PORT, LoadBalancer, load_balancers
-from nornir_stack.tasks.loadbalancer.virtual_ip import PUBLIC_UNIT, UNIT, public_route, remove_address
+from nornir_stack.tasks.loadbalancer.single_virtual_ip import PUBLIC_UNIT, UNIT, public_route, remove_address
 from nornir_stack.tasks.system.door import get_family, write_drop_in
 
 _PROBE = read_script("keepalived.sh")

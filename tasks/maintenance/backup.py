@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Mapping
 from nornir.core.inventory import Inventory
 
 from nornir_stack import Chain, Run, Secret, Stage, Survey, bind, chain, hosts, settings_of, shell_hosts
-from nornir_stack.tasks.maintenance.archives.status import (
+from nornir_stack.tasks.maintenance.archives.list_and_expire import (
     CONFIRM_SECONDS,
     READ_SECONDS,
     ArchiveStatus,
@@ -16,7 +16,7 @@ from nornir_stack.tasks.maintenance.archives.status import (
     newest_archive,
     storage_host_of,
 )
-from nornir_stack.tasks.maintenance.archives.steps import (
+from nornir_stack.tasks.maintenance.archives.pack_and_send import (
     clean_up_receiver,
     confirm_archives,
     delete_archives,

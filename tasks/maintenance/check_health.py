@@ -6,12 +6,12 @@ from dataclasses import dataclass, replace
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Survey, bind, chain, hosts, settings_of, shell_hosts
-from nornir_stack.tasks.maintenance.archives.status import expected_backups
+from nornir_stack.tasks.maintenance.archives.list_and_expire import expected_backups
 from nornir_stack.tasks.maintenance.health.check_definition import HealthProblem, Readings
 from nornir_stack.tasks.maintenance.health.collect import find_problems, make_sample, read_health
 from nornir_stack.tasks.maintenance.health.prometheus import format_metrics
 from nornir_stack.tasks.maintenance.health.trends import append_sample
-from nornir_stack.tasks.maintenance.roles import upkeep_in, upkeep_of
+from nornir_stack.tasks.maintenance.role_hooks import upkeep_in, upkeep_of
 from nornir_stack.tasks.maintenance.settings import Care
 from nornir_stack.tasks.system.door import Upkeep, write_textfile
 from nornir_stack.text import advised_chain, shorten_list

@@ -8,7 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Chain, Check, Node, RefusedError, Result, Size, Stage, parses_arguments, settings_of, sh, shell_hosts
 from nornir_stack.tasks.maintenance.disk_usage import disk_usage, full_disk_problems
-from nornir_stack.tasks.maintenance.roles import upkeep_in
+from nornir_stack.tasks.maintenance.role_hooks import upkeep_in
 from nornir_stack.tasks.maintenance.rotate_logs import LogFile, configure_rotations, parse_size, rotate_logs
 from nornir_stack.tasks.maintenance.settings import FULL_PERCENT, Care, Logs, Rotation
 from nornir_stack.tasks.system.door import is_stale

@@ -17,9 +17,9 @@ from nornir_stack import (
     role,
     shell_hosts,
 )
-from nornir_stack.tasks.maintenance.outage.note import Outage, read_note
+from nornir_stack.tasks.maintenance.outage.resume_note import Outage, read_note
 from nornir_stack.tasks.maintenance.patching.leftovers import leftover_warnings, read_leftovers
-from nornir_stack.tasks.maintenance.patching.plan import (
+from nornir_stack.tasks.maintenance.patching.order_and_blockers import (
     has_work,
     left_out_warnings,
     manual_work_warnings,
@@ -34,14 +34,14 @@ from nornir_stack.tasks.maintenance.patching.plan import (
     with_unfinished,
     without_accepted_roles,
 )
-from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
+from nornir_stack.tasks.maintenance.patching.pending_updates import PatchState, patch_state
 from nornir_stack.tasks.maintenance.patching.steps import patch_host, patch_member
 from nornir_stack.tasks.maintenance.patching.upgrade_host import refresh_package_lists
-from nornir_stack.tasks.maintenance.roles import upkeep_in
+from nornir_stack.tasks.maintenance.role_hooks import upkeep_in
 from nornir_stack.tasks.system.door import time_service
 from nornir_stack.text import did_you_mean, shorten_list
 lazy from nornir_stack.tasks.maintenance.outage.compute_nodes import reboot_compute_nodes
-lazy from nornir_stack.tasks.maintenance.outage.reboot import reboot_machines
+lazy from nornir_stack.tasks.maintenance.outage.reboot_with_downtime import reboot_machines
 lazy from nornir_stack.tasks.maintenance.resume import end_outage
 lazy from nornir_stack.tasks.vm.door import machine_of, replace_fixed_kernels
 

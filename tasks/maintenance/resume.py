@@ -6,11 +6,11 @@ from functools import partial
 from nornir_stack import Chain, Check, OpenStackClient, Run, Stage, Survey, bind, chain, hosts, shell_hosts
 from nornir_stack.tasks.ceph.door import CEPH, ceph_service_problems, ceph_state, set_noout
 from nornir_stack.tasks.galera.door import DB, recover_galera
-from nornir_stack.tasks.maintenance.outage.note import Outage, delete_note, read_note
-from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
+from nornir_stack.tasks.maintenance.outage.resume_note import Outage, delete_note, read_note
+from nornir_stack.tasks.maintenance.patching.pending_updates import PatchState, patch_state
 from nornir_stack.tasks.maintenance.patching.upgrade_host import useless_reboot_problems, wait_for_boot
 from nornir_stack.tasks.maintenance.power import start_services
-from nornir_stack.tasks.maintenance.roles import upkeep_in
+from nornir_stack.tasks.maintenance.role_hooks import upkeep_in
 from nornir_stack.tasks.maintenance.service_state import service_state
 from nornir_stack.tasks.openstack.door import CLOUD, INSTANCES, full_redundancy, instances_run, refill_nodes
 from nornir_stack.tasks.system.door import boot_seconds

@@ -1,10 +1,10 @@
 """`maintenance.stop_machine`: switch off one of three machines, while the cloud goes on."""
 
 from nornir_stack import OpenStackClient, Run, Survey, UsageError, chain, hosts, shell_hosts
-from nornir_stack.tasks.maintenance.outage.in_turn import describe_interruption, leave_service, plan_turn
-from nornir_stack.tasks.maintenance.outage.note import Outage, read_note
+from nornir_stack.tasks.maintenance.outage.reboot_in_turn import describe_interruption, leave_service, plan_turn
+from nornir_stack.tasks.maintenance.outage.resume_note import Outage, read_note
 from nornir_stack.tasks.maintenance.outage.steps import leave_note, run_outage, stop_vms
-from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
+from nornir_stack.tasks.maintenance.patching.pending_updates import PatchState, patch_state
 from nornir_stack.tasks.maintenance.power import power_off
 from nornir_stack.tasks.openstack.door import CLOUD_HOSTS, full_redundancy, redundant_machines, require_machine
 

@@ -5,9 +5,8 @@ from nornir_stack.tasks.galera.door import DB, first_synced, member_status
 from nornir_stack.tasks.loadbalancer.door import deploy_loadbalancer, require_vrrp_secrets
 from nornir_stack.tasks.monitoring.alertmanager import alertmanager, check_receivers
 from nornir_stack.tasks.monitoring.exporters import exporter_account, mysqld_exporter, node_exporter, open_exporter_ports
-from nornir_stack.tasks.monitoring.prometheus import prometheus
+from nornir_stack.tasks.monitoring.prometheus import prometheus, target_problems, target_status
 from nornir_stack.tasks.monitoring.settings import MONITORING
-from nornir_stack.tasks.monitoring.targets import target_problems, target_status
 
 _SCRAPE_SECONDS = 150.0  # Prometheus reads new targets within a minute, and asks each once a minute by default.
 

@@ -4,4 +4,4 @@ Other domains use these to find the monitoring hosts and their ports.
 """
 
 lazy from nornir_stack.tasks.monitoring.settings import MONITORING
-lazy from nornir_stack.tasks.monitoring.targets import monitoring_ports
+lazy from nornir_stack.tasks.monitoring.prometheus import monitoring_ports

@@ -1,15 +1,18 @@
-"""Install Prometheus with alert rules, and let it read the exporters of all hosts."""
+"""Install Prometheus with alert rules, let it read the exporters of all hosts, and check that it does."""
 
+import json
 from collections.abc import Sequence
 from itertools import pairwise
 from pathlib import Path
 
+from nornir.core.inventory import Host, Inventory
 from nornir.core.task import Task
 
 from nornir_stack import (
     Node,
     RefusedError,
     Result,
+    Survey,
     command,
     has_file,
     observe,
@@ -20,12 +23,13 @@ from nornir_stack import (
     write_own_file,
 )
 from nornir_stack.tasks import system
-from nornir_stack.tasks.monitoring.exporters import Program, render_unit
+from nornir_stack.tasks.monitoring.exporters import Program, exporter_ports, render_unit
 from nornir_stack.tasks.monitoring.server.alert_limits import list_limits, render_rules
 from nornir_stack.tasks.monitoring.server.https import CA_FILE, HTTPS_CONFIG, write_https
 from nornir_stack.tasks.monitoring.server.login import PASSWORD_FILE, USER, WEB_FLAG, write_login
 from nornir_stack.tasks.monitoring.server.prometheus_api import read_metric, read_page
 from nornir_stack.tasks.monitoring.server.prometheus_config import (
+    JOB,
     TARGETS_FILE,
     add_alertmanager,
     add_entries,
@@ -35,7 +39,7 @@ from nornir_stack.tasks.monitoring.server.prometheus_config import (
     render_targets,
     set_https,
 )
-from nornir_stack.tasks.monitoring.settings import FOLDER, PROMETHEUS_PORT, Monitoring
+from nornir_stack.tasks.monitoring.settings import FOLDER, MONITORING, PROMETHEUS_PORT, Monitoring
 from nornir_stack.tasks.system.door import check_restart, drop_in_path, write_drop_in
 
 UNIT = "prometheus.service"
@@ -158,3 +162,38 @@ def _is_stale(node: Node, files: Sequence[str]) -> bool:
     )
     newer = ("find", *files, "-maxdepth", "0", "-newermt", f"@{loaded or 0.0:.3f}")
     return bool(observe(node, *newer).text)
+
+
+def target_status(task: Task) -> Result[dict[str, str]]:
+    """Show which exporters Prometheus reads: `up`, or the reason why not."""
+    node = Node(task)
+    page = read_page(node, PROMETHEUS_PORT, "/api/v1/targets?state=active")
+    return node.result(describe_targets(page, list_targets(task.nornir.inventory)))
+
+
+def describe_targets(page: str | None, expected: dict[str, dict[str, str]]) -> dict[str, str]:
+    """Return the state of each expected target, such as `db1 mysqld`, from Prometheus' list of targets."""
+    if page is None:
+        return {"prometheus": f"does not answer on port {PROMETHEUS_PORT}"}
+    active = [target for target in json.loads(page)["data"]["activeTargets"] if target["scrapePool"] == JOB]
+    states = {
+        target["discoveredLabels"]["__address__"]: "up" if target["health"] == "up" else target["lastError"] or "not asked yet"
+        for target in active
+    }
+    return {
+        f"{labels['host']} {labels['exporter']}": states.get(address, "Prometheus does not know this target yet")
+        for address, labels in expected.items()
+    }
+
+
+def target_problems(survey: Survey[dict[str, str]]) -> list[str]:
+    """List the exporters that Prometheus cannot read."""
+    return survey.missing_problems() + [
+        f"{host}: {target}: {state}." for host, states in survey.items() for target, state in states.items() if state != "up"
+    ]
+
+
+def monitoring_ports(inventory: Inventory, host: Host) -> set[int]:
+    """Return the ports at which the exporters and Prometheus listen on a host."""
+    ports = set(exporter_ports(host).values()) if MONITORING.resolve(inventory) else set()
+    return {*ports, PROMETHEUS_PORT} if MONITORING.matches(host) else ports

@@ -23,10 +23,10 @@ from nornir_stack.inventory import networks_of
 from nornir_stack.tasks import system
 from nornir_stack.tasks.networking.backends import networkd, networkmanager
 from nornir_stack.tasks.networking.backends.base import HEADER, Backend, FileContent, Files
-from nornir_stack.tasks.networking.backends.registry import choose_backend, ovs_blocker
-from nornir_stack.tasks.networking.devices import bonds, offload, ovs_ports, vlans
+from nornir_stack.tasks.networking.backends.choose_backend import choose_backend, ovs_blocker
+from nornir_stack.tasks.networking.devices import bond_mode, changed_vlans, offload, ovs_ports
 from nornir_stack.tasks.networking.devices.interface_names import name_file
-from nornir_stack.tasks.networking.planning.diff import (
+from nornir_stack.tasks.networking.planning.drift import (
     carrier_problems,
     check_applicable,
     problems,
@@ -41,7 +41,7 @@ from nornir_stack.tasks.networking.planning.management_path import (
     vlan_parent_blockers,
 )
 from nornir_stack.tasks.networking.planning.removals import planned_removals, undeclared_link_blockers
-from nornir_stack.tasks.networking.planning.validation import networking_problems
+from nornir_stack.tasks.networking.planning.settings_problems import networking_problems
 from nornir_stack.tasks.networking.router.uplink_routes import with_upstream_routes
 from nornir_stack.tasks.networking.settings import ROLLBACK_SECONDS, NetworkSettings
 from nornir_stack.tasks.networking.state.applied_state import (
@@ -329,18 +329,18 @@ def apply_commands(
 ) -> list[Command]:
     """Return the commands that apply the files to these links. Open vSwitch goes first, because its devices have addresses."""
     devices = kernel_devices(settings)
-    recreated = vlans.affected(settings, now)
+    recreated = changed_vlans.affected(settings, now)
     affected = [name for name in devices if name in names or name in recreated]
     # Open vSwitch refuses a device that is a port of a Linux bridge or bond.
     ovs_nics = [name for name in devices if is_ovs_port(name, settings) and name in now.links]
     taken = [name for name in ovs_nics if now.links[name].master not in {"", "ovs-system"}]
     commands = [command("ip", "link", "set", "dev", name, "nomaster") for name in taken]
-    commands += ovs_ports.apply_commands(settings, now) + vlans.apply_commands(settings, now)
+    commands += ovs_ports.apply_commands(settings, now) + changed_vlans.apply_commands(settings, now)
     if backend.changes_bond_mode:
-        ports = [port for name in bonds.mismatched(settings, now) for port in settings.links[name].ports]
+        ports = [port for name in bond_mode.mismatched(settings, now) for port in settings.links[name].ports]
         affected += [name for name in devices if name in ports and name not in affected]
     else:
-        commands += bonds.apply_commands(settings, now)
+        commands += bond_mode.apply_commands(settings, now)
     if has_steps or affected:
         commands += backend.apply(affected, settings)
     if has_steps and adopted_devices(backend, settings, now):
@@ -358,7 +358,7 @@ def rollback_commands(backend: Backend, settings: NetworkSettings, now: NetworkS
     if new:
         script = 'for link; do ip link delete dev "$link" 2>/dev/null; done; :'
         commands.append(sh(script, *reversed(new), label=f"ip link delete {' '.join(new)}"))
-    commands += vlans.rollback_commands(settings, now)
+    commands += changed_vlans.rollback_commands(settings, now)
     former = [link for path in applied.files if (link := backend.link_of_file(path)) in now.links]
     deleted = _undeclared_devices(settings, now, applied)
     commands += ovs_ports.recreate_bridges([name for name in deleted if name in now.bridges], now)
@@ -367,7 +367,7 @@ def rollback_commands(backend: Backend, settings: NetworkSettings, now: NetworkS
         existing = [name for name in existing if not now.networkmanager.is_idle(name)]
     commands += backend.rollback(list(dict.fromkeys([*existing, *former, *deleted])))
     if not backend.changes_bond_mode:
-        commands += bonds.rollback_commands(settings, now)
+        commands += bond_mode.rollback_commands(settings, now)
     return commands
 
 

@@ -10,7 +10,7 @@ from nornir_stack import role
 from nornir_stack.inventory import read_networks
 from nornir_stack.settings import AddressClaim, SettingsProblem, join_path
 from nornir_stack.tasks.networking.link_settings import DeclaredNetwork
-from nornir_stack.tasks.networking.planning.validation import networking_problems
+from nornir_stack.tasks.networking.planning.settings_problems import networking_problems
 from nornir_stack.value_parsers import AnyAddress, as_address
 
 # Hosts of these roles may have the gateway's address of a network. So does the check of all other addresses.

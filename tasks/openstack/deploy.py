@@ -35,7 +35,6 @@ from nornir_stack.tasks.openstack.neutron.ovn_sync import finish_ovn_rebuild
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.nodes.node_accounts import refuse_missing_accounts
 from nornir_stack.tasks.openstack.proxies.access_files import write_access_files
-from nornir_stack.tasks.openstack.proxies.cache import require_cache_tls
 from nornir_stack.tasks.openstack.proxies.haproxy import api_proxy
 from nornir_stack.tasks.openstack.proxies.https import (
     SiteNames,
@@ -45,12 +44,13 @@ from nornir_stack.tasks.openstack.proxies.https import (
     renamed_endpoints,
     require_internal_client,
 )
-from nornir_stack.tasks.openstack.rabbitmq.authority import replace_authority
+from nornir_stack.tasks.openstack.proxies.memcached_tls import require_cache_tls
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq
+from nornir_stack.tasks.openstack.rabbitmq.replace_ca import replace_authority
 from nornir_stack.tasks.openstack.rabbitmq.user import rabbitmq
-from nornir_stack.tasks.openstack.security.certificates import trust_authority
+from nornir_stack.tasks.openstack.security.file_permissions import protect_files
+from nornir_stack.tasks.openstack.security.install_certificates import trust_authority
 from nornir_stack.tasks.openstack.security.node_policies import node_policies
-from nornir_stack.tasks.openstack.security.permissions import protect_files
 from nornir_stack.tasks.openstack.security.secret_record import record_secret, record_secret_time, refuse_doubtful_new_secret
 from nornir_stack.tasks.openstack.service_probe import HostServices, service_status, services_not_answering
 from nornir_stack.tasks.openstack.service_setup.inspect_controller import inspect_controller

@@ -4,7 +4,11 @@
 """
 
 lazy from nornir_stack.tasks.openstack.audit.cloud import audit_cloud
-lazy from nornir_stack.tasks.openstack.backups.checks import check_saved_cloud, check_silent_hosts, missing_data_blockers
+lazy from nornir_stack.tasks.openstack.backups.backup_blockers import (
+    check_saved_cloud,
+    check_silent_hosts,
+    missing_data_blockers,
+)
 lazy from nornir_stack.tasks.openstack.backups.compare_disks import choose_disks
 lazy from nornir_stack.tasks.openstack.backups.resources import POOLS as CLOUD_POOLS, compute_ids
 lazy from nornir_stack.tasks.openstack.backups.restore import CloudRestore, finish_restore, require_saved_driver

@@ -15,9 +15,9 @@ from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_CLIENTS, write_
 from nornir_stack.tasks.openstack.proxies.access_files import write_access_files
 from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT
 from nornir_stack.tasks.openstack.proxies.https import certificate_files, read_site_names
-from nornir_stack.tasks.openstack.rabbitmq.authority import replace_authority
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ
-from nornir_stack.tasks.openstack.security import certificates
+from nornir_stack.tasks.openstack.rabbitmq.replace_ca import replace_authority
+from nornir_stack.tasks.openstack.security import install_certificates
 from nornir_stack.tasks.openstack.security.secret_record import require_same_secret
 from nornir_stack.tasks.openstack.services.neutron import OVN_FOLDER, OVN_METADATA_AGENT
 from nornir_stack.tasks.openstack.swift.rings import get_layout
@@ -26,10 +26,10 @@ from nornir_stack.tasks.system.door import list_running
 
 # The copy of Galera's CA is not ours to renew.
 _FILES = (
-    *(f"{certificates.FOLDER}/{name}.pem" for name in ("ca", "server", "internal", "rabbitmq", "erlang")),
+    *(f"{install_certificates.FOLDER}/{name}.pem" for name in ("ca", "server", "internal", "rabbitmq", "erlang")),
     *(f"{OVN_FOLDER}/{name}.pem" for name in ("host", "root", *OVN_CLIENTS)),
     GALERA_TLS.cert,
-    f"{certificates.QEMU_FOLDER}/server-key.pem",
+    f"{install_certificates.QEMU_FOLDER}/server-key.pem",
 )
 _PRINT = """for file; do
     if [ -f "$file" ]; then printf '\\035%s\\n' "$file"; sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' -- "$file"; fi
@@ -94,15 +94,15 @@ def renew_on_host(task: Task) -> None:
     readers = _renew_for_ovn(node, topology) if topology.runs_instances and topology.network_driver == "ovn" else {}
     if is_controller and topology.https is True:
         readers["apache2.service"] = certificate_files(node, topology)[0]
-    node.run_task(certificates.trust_authority)
+    node.run_task(install_certificates.trust_authority)
     if is_controller:
-        certificates.write_rabbitmq_certificates(node)
-        readers["rabbitmq-server.service"] = certificates.RABBITMQ_CERTIFICATE
+        install_certificates.write_rabbitmq_certificates(node)
+        readers["rabbitmq-server.service"] = install_certificates.RABBITMQ_CERTIFICATE
     if is_controller or node.name in get_layout(inventory).nodes:
-        certificates.write_service_certificate(node, certificates.PROXY_CERTIFICATE, group="root")
-        readers[PROXY_UNIT] = certificates.PROXY_CERTIFICATE
+        install_certificates.write_service_certificate(node, install_certificates.PROXY_CERTIFICATE, group="root")
+        readers[PROXY_UNIT] = install_certificates.PROXY_CERTIFICATE
     if COMPUTE.matches(task.host) and topology.compute_driver != "fake":
-        certificates.write_qemu_certificates(node)
+        install_certificates.write_qemu_certificates(node)
     for unit in node.run_task(_running_units, units=tuple(readers)) or ():
         node.run_task(system.restart_if_stale, unit=unit, files=[readers[unit]])
 

@@ -8,12 +8,12 @@ from nornir.core.task import Task
 from nornir_stack import Secret, UsageError, role, settings_of
 from nornir_stack.tasks.ceph.door import CEPH, count_ceph_copies
 from nornir_stack.tasks.loadbalancer.door import LoadBalancer
-from nornir_stack.tasks.openstack.ceph.users import LIBVIRT_SERVICES, SERVICES_IN_CEPH, current_user, libvirt_secret
+from nornir_stack.tasks.openstack.ceph.user_names import LIBVIRT_SERVICES, SERVICES_IN_CEPH, current_user, libvirt_secret
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS, CLOUD_DB, INSTANCES
-from nornir_stack.tasks.openstack.services.accounts import node_account
+from nornir_stack.tasks.openstack.services.account_names import node_account
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.openstack.services.service import Service
+from nornir_stack.tasks.openstack.services.service_definition import Service
 from nornir_stack.tasks.openstack.services.topology_values import (
     CephStorage,
     ConsoleProxy,

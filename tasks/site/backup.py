@@ -23,7 +23,7 @@ from nornir_stack.tasks.openstack.door import (
     service_files,
 )
 from nornir_stack.tasks.site.backups.catalog import MANIFEST, SEAL, Identity, Manifest, StoreContents, describe_backup, locate
-from nornir_stack.tasks.site.backups.copies import declared_place, signs_of_a_copy
+from nornir_stack.tasks.site.backups.detect_copy import declared_place, signs_of_a_copy
 from nornir_stack.tasks.site.backups.disks import remove_snapshots, save_disks, snapshot_disks
 from nornir_stack.tasks.site.backups.expiry import expire_backups
 from nornir_stack.tasks.site.backups.files import DATABASE_FOLDER, remove_work_folder, save_databases, save_files

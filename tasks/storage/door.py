@@ -10,7 +10,7 @@ lazy from nornir_stack.tasks.storage.backups.between_hosts import (
     start_receiver,
     wait_received,
 )
-lazy from nornir_stack.tasks.storage.backups.bucket import BackupBucket
+lazy from nornir_stack.tasks.storage.backups.bucket_settings import BackupBucket
 lazy from nornir_stack.tasks.storage.backups.expiry import LABEL_TIME, Retention, parse_age
 lazy from nornir_stack.tasks.storage.backups.last_backup import LAST_BACKUP, LastBackup, parse_record as parse_backup_record
 lazy from nornir_stack.tasks.storage.backups.s3 import list_names as list_bucket_names

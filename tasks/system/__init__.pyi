@@ -25,10 +25,10 @@ from .hostnames import hosts_file as hosts_file
 from .jobs.cron import cron_job as cron_job
 from .jobs.timers import Timer as Timer
 from .jobs.timers import timer as timer
-from .people.accounts import Group as Group
-from .people.accounts import User as User
 from .people.authorized_keys import authorized_keys as authorized_keys
 from .people.groups import group as group
+from .people.read_accounts import Group as Group
+from .people.read_accounts import User as User
 from .people.sudoers import sudoers as sudoers
 from .people.users import user as user
 from .reboot import Boot as Boot

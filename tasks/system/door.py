@@ -5,13 +5,13 @@ These are the parts below its commands: packages, units, disks and reboots. Comm
 
 lazy from nornir_stack.tasks.system.clock import synchronize_clocks, time_service
 lazy from nornir_stack.tasks.system.disks.data_disk import WIPE as WIPE_DISK_SCRIPT
-lazy from nornir_stack.tasks.system.disks.plan import wipe_steps
-lazy from nornir_stack.tasks.system.disks.state import Disk, read_disk
+lazy from nornir_stack.tasks.system.disks.data_disk_plan import wipe_steps
+lazy from nornir_stack.tasks.system.disks.read_disk import Disk, read_disk
 lazy from nornir_stack.tasks.system.distributions import Family
 lazy from nornir_stack.tasks.system.facts import get_family, read_facts
 lazy from nornir_stack.tasks.system.files.templates import render_own_file
 lazy from nornir_stack.tasks.system.firewalls.cloud_rules import require_admitted
-lazy from nornir_stack.tasks.system.maintenance_hooks import Finding, RoleState, Upkeep, unchecked_hosts
+lazy from nornir_stack.tasks.system.hook_definition import Finding, RoleState, Upkeep, unchecked_hosts
 lazy from nornir_stack.tasks.system.metrics.clients import metrics_clients
 lazy from nornir_stack.tasks.system.metrics.textfile import write_textfile
 lazy from nornir_stack.tasks.system.reboot import AFTER_ANSWER as RUN_AFTER_ANSWER, own_boot_id, start_reboot

@@ -18,7 +18,7 @@ from nornir_stack.tasks.vm.disks import volumes
 from nornir_stack.tasks.vm.disks.boot_loader import build_boot_loader, replace_fixed_kernel
 from nornir_stack.tasks.vm.disks.volumes import Volume, VolumeSpec
 from nornir_stack.tasks.vm.guest.addresses import declared_dns, nics_of
-from nornir_stack.tasks.vm.guest.declared_sizes import desired_disks, seed_pool, sizes_of
+from nornir_stack.tasks.vm.guest.declared_disks import desired_disks, seed_pool, sizes_of
 from nornir_stack.tasks.vm.guest.names_and_macs import mac_of, volume_of
 from nornir_stack.tasks.vm.guest.seed_disk import GuestIdentity, seed_disk
 from nornir_stack.tasks.vm.hypervisor import capacity

@@ -6,10 +6,10 @@ Other domains use these to deploy the VMs of a cloud, to wait for new hosts, and
 lazy from nornir_stack.tasks.vm.disks.boot_loader import replace_fixed_kernels
 lazy from nornir_stack.tasks.vm.disks.planned_files import PlannedFile, plan_disk_files
 lazy from nornir_stack.tasks.vm.guest.addresses import address_for_clients
-lazy from nornir_stack.tasks.vm.guest.declared_sizes import reserved_memory
+lazy from nornir_stack.tasks.vm.guest.declared_disks import reserved_memory
 lazy from nornir_stack.tasks.vm.guest.ssh_check import ssh_check
 lazy from nornir_stack.tasks.vm.hypervisor.cloud_machines import PORT_SECONDS as BRIDGE_PORT_SECONDS, deploy_machines
-lazy from nornir_stack.tasks.vm.hypervisor.guests import active_vms, shut_down_vms, start_vms
+lazy from nornir_stack.tasks.vm.hypervisor.stop_for_reboot import active_vms, shut_down_vms, start_vms
 lazy from nornir_stack.tasks.vm.hypervisor.hardware import check_hardware
 lazy from nornir_stack.tasks.vm.hypervisor.network_check import check_networks
 lazy from nornir_stack.tasks.vm.hypervisor.virsh import ASK_LIBVIRT

@@ -16,10 +16,10 @@ from nornir_stack.tasks.vm.lifecycle import (
     set_autostart,
     stop,
 )
-from nornir_stack.tasks.vm.migration.copy import import_vm, start_on_target
 from nornir_stack.tasks.vm.migration.live import move_running_vm
 from nornir_stack.tasks.vm.migration.location import list_domains, locate
 from nornir_stack.tasks.vm.migration.manifest import ALREADY_THERE, checksum_files
+from nornir_stack.tasks.vm.migration.offline_copy import import_vm, start_on_target
 from nornir_stack.tasks.vm.migration.preflight import preflight_source, preflight_target
 from nornir_stack.tasks.vm.settings import HYPERVISORS
 from nornir_stack.text import confirmation_token, require_confirmation

@@ -12,7 +12,7 @@ from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.openstack.config.apply import edit_file
 from nornir_stack.tasks.openstack.nova.manage_nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
-from nornir_stack.tasks.openstack.nova.nodes.node_rules import DISABLED_REASON_PREFIX
+from nornir_stack.tasks.openstack.nova.nodes.drain_evacuate_blockers import DISABLED_REASON_PREFIX
 from nornir_stack.tasks.openstack.nova.nodes.node_status import (
     ComputeNodes,
     get_json,

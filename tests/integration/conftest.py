@@ -17,8 +17,8 @@ from nornir.core import Nornir
 from nornir.core.configuration import Config, LoggingConfig
 from nornir.core.inventory import ConnectionOptions, Group, Groups, Host, Hosts, Inventory, ParentGroups
 
+from nornir_stack.connections.jump_hosts import RoutedDefaults
 from nornir_stack.connections.plugins import register_connections
-from nornir_stack.connections.routes import RoutedDefaults
 from nornir_stack.execution.history import list_runs
 from nornir_stack.execution.runner import StackRunner
 from nornir_stack.lab import HostSpec, Lab, LabSpec, why_unsupported

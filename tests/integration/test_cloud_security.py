@@ -195,7 +195,7 @@ def test_the_schedule_renews_a_certificate(cloud: Cloud, monkeypatch: pytest.Mon
     )
     enter(cloud.lab, "control1", "rm /etc/nornir-stack/https/server.pem")
     with monkeypatch.context() as patch:
-        patch.setattr(authority, "_BROWSER_VALIDITY", timedelta(days=20))
+        patch.setattr(authority, "BROWSER_VALIDITY", timedelta(days=20))
         well(cloud.run(Chain("old", Stage("https", [https_site], hosts("control1")))))
     enter(cloud.lab, "host1", expires_soon)
     assert well(cloud.run(openstack.renew_certificates())).changed

@@ -137,7 +137,7 @@ def test_a_certificate_is_renewed_without_restart(cluster: Life, monkeypatch: py
     """A certificate that expires soon is replaced, and the running server presents the new one."""
     path = cluster.lab.hosts["db2"].root / "etc/nornir-stack/galera/member.pem"
     with monkeypatch.context() as patch:
-        patch.setattr(authority, "_VALIDITY", timedelta(days=10))
+        patch.setattr(authority, "VALIDITY", timedelta(days=10))
         ca = Secret(literal=path.with_name("ca.key").read_text())
         path.write_text(authority.sign_certificate(ca, cluster.address("db2")).reveal())
     before = cluster.started(), presented(cluster, "db2")

@@ -25,7 +25,7 @@ from nornir_stack.lab.images import cached_build
 from nornir_stack.tasks.galera.check_schema import _EVENTS, _TABLES, _VARIABLES, _setting_problems
 from nornir_stack.tasks.galera.client_view import heartbeat
 from nornir_stack.tasks.galera.health_endpoint import _TEMPLATES
-from nornir_stack.tasks.galera.member import inspection, observe, probe
+from nornir_stack.tasks.galera.member import inspect_links, observe, probe
 from nornir_stack.tasks.galera.member.client_access import blocks_clients
 from nornir_stack.tasks.galera.member.position import _WSREP_RECOVER, rollback_prepared_xa
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS, VENDORS
@@ -276,12 +276,12 @@ def test_the_heartbeat_commits_as_a_client(server: Server, monkeypatch: pytest.M
 
 def test_the_statements_that_look_for_a_stall(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """The list has a client's session, but not MySQL's event scheduler."""
-    monkeypatch.setattr(inspection, "_SYNC_WAIT", inspection._SYNC_WAIT.replace("wsrep_sync_wait", "sql_notes"))
-    assert server.read(lambda node: inspection._applies_writes(node, 30))
+    monkeypatch.setattr(inspect_links, "_SYNC_WAIT", inspect_links._SYNC_WAIT.replace("wsrep_sync_wait", "sql_notes"))
+    assert server.read(lambda node: inspect_links._applies_writes(node, 30))
     with subprocess.Popen(["mysql", "--no-defaults", "-uroot", "-S", server.socket, "-e", "DO SLEEP(120)"]) as client:
         try:
             until(lambda: server.ask("SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'") != [], 30)
-            sessions = server.read(inspection._read_sessions)
+            sessions = server.read(inspect_links._read_sessions)
         finally:
             client.kill()
     assert [(session.user, session.statement) for session in sessions] == [("root", "DO SLEEP")]

@@ -29,9 +29,9 @@ from nornir_stack.tasks import galera, loadbalancer, web
 from nornir_stack.tasks.galera.health_endpoint import check_health, drain
 from nornir_stack.tasks.galera.listener_probe import ListenerProbe, probe_listener
 from nornir_stack.tasks.galera.steps.checks import health_stage
+from nornir_stack.tasks.loadbalancer.backend_states import HaproxyState, backend_status, read_socket, set_server
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_config
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState, backend_status, read_socket, set_server
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer
 from nornir_stack.tasks.web.page import page
 from nornir_stack.text import parse_pairs

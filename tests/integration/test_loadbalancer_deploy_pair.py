@@ -13,9 +13,9 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.selection.selectors import hosts, role
 from nornir_stack.tasks.galera.health_endpoint import drain
 from nornir_stack.tasks.galera.rolling_restart import rolling_restart
+from nornir_stack.tasks.loadbalancer.backend_states import backend_problems, backend_status, set_server
 from nornir_stack.tasks.loadbalancer.deploy import deploy
 from nornir_stack.tasks.loadbalancer.haproxy_config import CLOUD_PROXY_PORT
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_problems, backend_status, set_server
 from nornir_stack.tasks.loadbalancer.lan_watch import UNIT as LAN_WATCH
 from nornir_stack.tasks.maintenance.patch import patch
 from tests.integration import security_updates
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from nornir_stack.lab import Lab
     from nornir_stack.reports.survey import Survey
-    from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState
+    from nornir_stack.tasks.loadbalancer.backend_states import HaproxyState
     from tests.integration.bank import Bank
 
 # VRRP sends an advertisement each second. The other balancer takes the address after three seconds without one, plus a part of

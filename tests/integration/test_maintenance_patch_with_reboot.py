@@ -17,7 +17,7 @@ from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.member.declared import DB as DB_ROLE
 from nornir_stack.tasks.galera.member.observe import member_status
 from nornir_stack.tasks.maintenance.patch import patch
-from nornir_stack.tasks.maintenance.patching.state import patch_state
+from nornir_stack.tasks.maintenance.patching.pending_updates import patch_state
 from nornir_stack.tasks.maintenance.power import shutdown, startup
 from nornir_stack.tasks.maintenance.service_state import service_state
 from tests.integration import security_updates, usermode

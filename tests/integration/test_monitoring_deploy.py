@@ -10,7 +10,7 @@ import pytest
 
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.lab.spec import MIRRORED_PACKAGES
-from nornir_stack.scheduler.jobs import JOBS
+from nornir_stack.scheduler.jobs_and_times import JOBS
 from nornir_stack.tasks.galera.deploy import deploy as deploy_galera
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.status import status

@@ -13,9 +13,9 @@ from nornir_stack.tasks.galera.member.probe import LONE_BOOTSTRAP
 from nornir_stack.tasks.keys.master_secret import next_secret
 from nornir_stack.tasks.openstack.hosts.restart_in_turn import restart_stale_members
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
-from nornir_stack.tasks.openstack.rabbitmq.authority import replace_authority
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ, RABBITMQ_UNIT, prepare_rabbitmq
-from nornir_stack.tasks.openstack.security.certificates import ERLANG_CERTIFICATE
+from nornir_stack.tasks.openstack.rabbitmq.replace_ca import replace_authority
+from nornir_stack.tasks.openstack.security.install_certificates import ERLANG_CERTIFICATE
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cloud_site import MASTER, SETTINGS

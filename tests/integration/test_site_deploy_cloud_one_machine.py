@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.lab.host_system import wait_for
-from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, UNIT, UNIT_FILE
+from nornir_stack.tasks.maintenance.outage.resume_note import NOTE_FILE, UNIT, UNIT_FILE
 from tests.integration import security_updates
 from tests.integration.cloud_lab import address, enter, well
 from tests.integration.cluster_lab import measured

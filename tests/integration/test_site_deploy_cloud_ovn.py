@@ -9,7 +9,7 @@ import pytest
 
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import nova, octavia, openstack, site
-from nornir_stack.tasks.openstack.nova.nodes.describe import list_cloud_hosts
+from nornir_stack.tasks.openstack.nova.nodes.list_cloud_hosts import list_cloud_hosts
 from nornir_stack.tasks.openstack.octavia.load_balancers import load_balancer
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import address, enter, well

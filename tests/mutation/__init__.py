@@ -3,7 +3,7 @@
 Each YAML file of this folder lists the modules of one domain:
 
     dangerous:
-      tasks/galera/backups/verify.py:
+      tasks/galera/backups/verify_and_delete.py:
         danger: Deletes expired backups.
         tests: [tests/unit/galera/test_backup_guards.py]
         rules: [is_expired]              # functions that only decide. Each of their conditions is mutated

@@ -26,7 +26,7 @@ dangerous:
   tasks/ceph/users/service_users.py:
     danger: Chooses and deletes users, whose clients then lose their disks.
     tests: [tests/unit/openstack/test_old_ceph_users.py]
-  tasks/ceph/osds/plan.py:
+  tasks/ceph/osds/choose_disks.py:
     danger: Decides which disks are wiped.
     tests: [tests/unit/ceph/test_deploy.py]
   tasks/ceph/osds/create.py:

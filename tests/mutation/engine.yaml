@@ -1,10 +1,10 @@
 dangerous:
-  nornir_stack/changes/gate.py:
+  nornir_stack/changes/dry_run_gate.py:
     danger: Sends every change, unless the run is dry, read-only, interrupted or late.
     tests:
       - tests/unit/execution/test_safety_rules.py
       - tests/unit/file_tasks/test_attempts.py
-      - tests/unit/changes/test_gate.py
+      - tests/unit/changes/test_dry_run_gate.py
       - tests/unit/changes/test_recent.py
       - tests/unit/test_promises.py
     rules: [_is_dry_run, ChangeGate.read, ChangeGate.recent]
@@ -12,12 +12,12 @@ dangerous:
       "ChangeGate.recent: no operand: self.pending": The pending change has also discarded all earlier answers.
   nornir_stack/changes/deadlines.py:
     danger: Keeps a late or interrupted thread from changing its host.
-    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/changes/test_gate.py, tests/unit/test_promises.py]
+    tests: [tests/unit/execution/test_safety_rules.py, tests/unit/changes/test_dry_run_gate.py, tests/unit/test_promises.py]
     rules: [Deadline.with_timeout, Deadline.check, Deadline.check_finished]
   nornir_stack/node/commands.py:
     danger: Runs commands that can cut the connection.
     tests:
-      - tests/unit/changes/test_gate.py
+      - tests/unit/changes/test_dry_run_gate.py
       - tests/unit/rollback/test_apply_guards.py
       - tests/unit/execution/test_peers.py
       - tests/unit/execution/test_turns.py
@@ -26,7 +26,7 @@ dangerous:
     rules: [BaseNode.wait_for_turn]
   nornir_stack/node/files.py:
     danger: Overwrites and deletes files.
-    tests: [tests/unit/changes/test_gate.py, tests/unit/test_node.py, tests/unit/test_foreign_files.py, tests/unit/test_promises.py]
+    tests: [tests/unit/changes/test_dry_run_gate.py, tests/unit/test_node.py, tests/unit/test_foreign_files.py, tests/unit/test_promises.py]
     rules: [FileNode.remove_file]
   nornir_stack/file_tasks/tree/comparison.py:
     danger: Decides which entries of a folder are replaced or deleted.
@@ -62,7 +62,7 @@ dangerous:
     survivors:
       "forming_blockers: no filter: states[host].problem": The refusal only gets longer.
       "barrier_problems: no operand: 'no member'": Only a word of the message.
-  nornir_stack/changes/watching.py:
+  nornir_stack/changes/unwatched_connections.py:
     danger: Hands out connections in a dry run.
     tests: [tests/unit/test_promises.py]
   nornir_stack/execution/subtasks.py:
@@ -97,7 +97,7 @@ dangerous:
     rules: [_left_out_hosts, _blocker_of, _judge_batch, _give_stage_turns]
     survivors:
       "_judge_batch: no operand: report.reason": Only the text of the problem.
-  nornir_stack/execution/checks.py:
+  nornir_stack/execution/stage_checks.py:
     danger: Decides whether the checks and the guards let a host be interrupted.
     tests: *chain_tests
     rules: [give_turns, ask_guards, check_result, wait_for_check]

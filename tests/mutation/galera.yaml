@@ -1,6 +1,6 @@
 # The life of a Galera cluster. planning/ has a mutation test of its own: tests/unit/galera/mutation.md.
 dangerous:
-  tasks/galera/member/actions.py:
+  tasks/galera/member/start_and_stop.py:
     danger: Bootstraps, promotes, kills, stops and starts servers, and empties the data directory after an interrupted SST.
     tests:
       - tests/unit/galera/test_stalls.py
@@ -40,14 +40,14 @@ dangerous:
     tests:
       - tests/unit/galera/test_member_guards.py
       - tests/unit/galera/test_recover_guards.py
-  tasks/galera/member/service.py:
+  tasks/galera/member/server_unit.py:
     danger: Stops and starts servers, and ends an upgrade of the system tables that hangs.
     tests:
       - tests/unit/galera/test_member_guards.py
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_rolling_restart_guards.py
       - tests/unit/galera/test_percona.py
-  tasks/galera/steps/stages.py:
+  tasks/galera/steps/plan_to_stages.py:
     danger: Orders the bootstrap, the stops and the SSTs of all commands that start members.
     tests:
       - tests/unit/galera/test_recover_guards.py
@@ -92,7 +92,7 @@ dangerous:
     tests:
       - tests/unit/galera/test_recover_guards.py
       - tests/unit/galera/test_rolling_guards.py
-  tasks/galera/steps/rolling.py:
+  tasks/galera/steps/drain_and_restart.py:
     danger: Drains and restarts a member.
     tests:
       - tests/unit/galera/test_rolling_restart_guards.py
@@ -103,7 +103,7 @@ dangerous:
     tests:
       - tests/unit/galera/test_rolling_restart_guards.py
       - tests/unit/galera/test_rolling_guards.py
-  tasks/galera/steps/restart_preflight.py:
+  tasks/galera/steps/read_restart_facts.py:
     danger: Reads what forbids a restart.
     tests:
       - tests/unit/galera/test_rolling_restart_guards.py
@@ -113,7 +113,7 @@ dangerous:
       - tests/unit/galera/test_upgrade_guards.py
       - tests/unit/galera/test_rolling_guards.py
       - tests/unit/galera/test_percona.py
-  tasks/galera/steps/upgrade_preflight.py:
+  tasks/galera/steps/read_upgrade_facts.py:
     danger: Reads what forbids an upgrade.
     tests:
       - tests/unit/galera/test_upgrade_guards.py
@@ -172,12 +172,12 @@ dangerous:
     danger: Overwrites the configuration of the server.
     tests:
       - tests/unit/galera/test_deploy_guards.py
-      - tests/unit/galera/test_releases.py
+      - tests/unit/galera/test_release_check.py
       - tests/unit/galera/test_harmful_options.py
-  tasks/galera/setup/releases.py:
+  tasks/galera/setup/release_check.py:
     danger: Refuses a release that cannot work, before it is installed.
     tests:
-      - tests/unit/galera/test_releases.py
+      - tests/unit/galera/test_release_check.py
       - tests/unit/galera/test_deploy_guards.py
   tasks/galera/setup/lost_clients.py:
     danger: Refuses a configuration that locks out clients.

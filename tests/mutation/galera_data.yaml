@@ -7,7 +7,7 @@ dangerous:
       - tests/unit/galera/test_backup_guards.py
       - tests/unit/galera/test_percona.py
       - tests/unit/galera/test_second_copy.py
-  tasks/galera/backups/plan.py:
+  tasks/galera/backups/backup_plan.py:
     danger: Decides which backups expire, and refuses a backup that would fill a disk or disturb the cluster.
     tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_second_copy.py]
   tasks/galera/backups/catalog.py:
@@ -16,7 +16,7 @@ dangerous:
   tasks/galera/backups/take_backup.py:
     danger: Desyncs a member, and writes a copy of its data.
     tests: [tests/unit/galera/test_backup.py, tests/unit/galera/test_backup_guards.py]
-  tasks/galera/backups/verify.py:
+  tasks/galera/backups/verify_and_delete.py:
     danger: Deletes expired, failed and unfinished backups, and marks a backup as complete.
     tests: [tests/unit/galera/test_backup_guards.py, tests/unit/galera/test_backup_scripts.py]
   tasks/galera/backups/second_copy.py:
@@ -54,16 +54,16 @@ dangerous:
   tasks/galera/backups/restore_plan.py:
     danger: Holds the refusals and the confirmation of a restore.
     tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
-  tasks/galera/backups/lineage.py:
+  tasks/galera/backups/choose_cluster.py:
     danger: Decides whose data a restore brings.
-    tests: [tests/unit/galera/test_lineage.py]
-  tasks/galera/backups/recovery.py:
+    tests: [tests/unit/galera/test_choose_cluster.py]
+  tasks/galera/backups/choose_backup.py:
     danger: Chooses the backup of a restore, and refuses if a later one may be hidden.
-    tests: [tests/unit/galera/test_lineage.py, tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
+    tests: [tests/unit/galera/test_choose_cluster.py, tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
   tasks/galera/backups/replay_plan.py:
     danger: Decides whether binary logs reach the end of a restore without a gap.
-    tests: [tests/unit/galera/test_history.py]
-  tasks/galera/backups/replacement.py:
+    tests: [tests/unit/galera/test_merge_binlogs.py]
+  tasks/galera/backups/replace_data.py:
     danger: Builds the chain that stops all members and replaces their data.
     tests: [tests/unit/galera/test_restore.py, tests/unit/galera/test_restore_guards.py]
   tasks/galera/backups/replay.py:

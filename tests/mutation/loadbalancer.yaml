@@ -5,13 +5,13 @@ dangerous:
   tasks/loadbalancer/haproxy.py:
     danger: Overwrites haproxy.cfg, and reloads HAProxy.
     tests: [tests/unit/loadbalancer/test_haproxy_guards.py, tests/unit/loadbalancer/test_haproxy.py]
-  tasks/loadbalancer/haproxy_runtime.py:
+  tasks/loadbalancer/backend_states.py:
     danger: Drains backends, and ends the sessions of clients.
     tests: [tests/unit/loadbalancer/test_haproxy_guards.py]
     survivors:
       "backend_status: no call: node.gate.wait(_CHECK_PAUSE, 'the result of a health check')":
         It is only the pause between two reads. The heavy test_backend_status.py fails without it.
-  tasks/loadbalancer/server_states.py:
+  tasks/loadbalancer/haproxy_state_file.py:
     danger: Decides which backends get no clients after a restart of HAProxy.
     tests: [tests/unit/loadbalancer/test_haproxy_guards.py]
   tasks/loadbalancer/keepalived.py:
@@ -26,6 +26,6 @@ dangerous:
   tasks/loadbalancer/lan_watch.py:
     danger: Decides which answers keep the virtual IPs on a load balancer.
     tests: [tests/unit/loadbalancer/test_lan_watch.py]
-  tasks/loadbalancer/virtual_ip.py:
+  tasks/loadbalancer/single_virtual_ip.py:
     danger: Adds and removes the virtual IP of a single load balancer.
     tests: [tests/unit/loadbalancer/test_deploy.py]

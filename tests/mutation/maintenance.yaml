@@ -8,7 +8,7 @@ dangerous:
       - tests/unit/maintenance/test_patch.py
       - tests/unit/maintenance/test_outage.py
       - tests/unit/chains/test_cluster.py
-  tasks/maintenance/patching/plan.py:
+  tasks/maintenance/patching/order_and_blockers.py:
     danger: Decides which hosts are patched, and in which order.
     tests:
       - tests/unit/maintenance/test_old_code.py
@@ -53,12 +53,12 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_in_turn.py
       - tests/unit/maintenance/test_outage.py
-  tasks/maintenance/outage/reboot.py:
+  tasks/maintenance/outage/reboot_with_downtime.py:
     danger: Stops a whole machine, and reboots it.
     tests:
       - tests/unit/maintenance/test_in_turn.py
       - tests/unit/maintenance/test_outage.py
-  tasks/maintenance/outage/in_turn.py:
+  tasks/maintenance/outage/reboot_in_turn.py:
     danger: Takes a machine out of its clusters, and reboots it.
     tests:
       - tests/unit/maintenance/test_in_turn.py
@@ -67,12 +67,12 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_outage.py
       - tests/unit/maintenance/test_in_turn.py
-  tasks/maintenance/outage/plan.py:
+  tasks/maintenance/outage/reboot_blockers.py:
     danger: Decides whether a machine may reboot.
     tests:
       - tests/unit/maintenance/test_in_turn.py
       - tests/unit/maintenance/test_outage.py
-  tasks/maintenance/outage/note.py:
+  tasks/maintenance/outage/resume_note.py:
     danger: Remembers what was stopped, and installs a unit that runs at boot.
     tests:
       - tests/unit/maintenance/test_outage.py
@@ -83,7 +83,7 @@ dangerous:
       - tests/unit/maintenance/test_patch_guards.py
       - tests/unit/maintenance/test_outage.py
       - tests/unit/site/test_replace_machine.py
-  tasks/vm/hypervisor/guests.py:
+  tasks/vm/hypervisor/stop_for_reboot.py:
     danger: Shuts down VMs.
     tests:
       - tests/unit/maintenance/test_outage.py
@@ -98,7 +98,7 @@ dangerous:
       - tests/unit/vm/test_boot_loader.py
       - tests/unit/maintenance/test_outage.py
       - tests/unit/maintenance/test_patch_guards.py
-  tasks/maintenance/patching/state.py:
+  tasks/maintenance/patching/pending_updates.py:
     danger: Reads the role and the state that decide how a host is patched.
     tests:
       - tests/unit/maintenance/test_old_code.py
@@ -140,11 +140,11 @@ dangerous:
     tests:
       - tests/unit/maintenance/test_backup_guards.py
       - tests/unit/maintenance/test_backup.py
-  tasks/maintenance/archives/steps.py:
+  tasks/maintenance/archives/pack_and_send.py:
     danger: Deletes old and unfinished archives.
     tests:
       - tests/unit/maintenance/test_backup_guards.py
-  tasks/maintenance/archives/status.py:
+  tasks/maintenance/archives/list_and_expire.py:
     danger: Chooses the archives that expire.
     tests:
       - tests/unit/maintenance/test_backup_guards.py

@@ -8,10 +8,10 @@ dangerous:
   tasks/networking/planning/management_path.py:
     danger: Decides whether a change would lose the management address.
     tests: [tests/unit/networking/test_links.py, tests/unit/networking/test_management_path.py]
-  tasks/networking/planning/diff.py:
+  tasks/networking/planning/drift.py:
     danger: Decides whether a change would lose a virtual IP or a device, and whether it is confirmed.
-    tests: [tests/unit/networking/test_diff.py, tests/unit/networking/test_links.py]
-  tasks/networking/backends/registry.py:
+    tests: [tests/unit/networking/test_drift.py, tests/unit/networking/test_links.py]
+  tasks/networking/backends/choose_backend.py:
     danger: Chooses the network manager whose files are replaced.
     tests: [tests/unit/networking/test_backends.py, tests/unit/networking/test_observe.py, tests/unit/networking/test_links.py]
   tasks/networking/backends/netplan.py:

@@ -5,16 +5,16 @@ dangerous:
   tasks/openstack/nova/manage_nodes.py:
     danger: Builds the chains that drain, evacuate and remove compute nodes.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py, tests/unit/openstack/test_systems.py]
-  tasks/openstack/nova/nodes/identity.py:
+  tasks/openstack/nova/nodes/node_uuid.py:
     danger: Lets a new installation start the instances of an old one.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py, tests/unit/site/test_replace_machine.py]
-  tasks/openstack/nova/nodes/node_rules.py:
+  tasks/openstack/nova/nodes/drain_evacuate_blockers.py:
     danger: Decides whether a compute node may be drained, evacuated or removed.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py]
   tasks/openstack/nova/nodes/node_status.py:
     danger: Reads the instances, migrations and allocations that block an evacuation or a removal.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py, tests/unit/openstack/test_nova_octavia_over_http.py]
-  tasks/openstack/nova/nodes/migrate.py:
+  tasks/openstack/nova/nodes/move_instances.py:
     danger: Rebuilds instances without their local disks, and confirms migrations, which deletes the old disks.
     tests: [tests/unit/openstack/nova/test_nodes_guards.py]
   tasks/openstack/nova/nodes/deregister.py:
@@ -29,7 +29,7 @@ dangerous:
   tasks/openstack/nova/nodes/compute_node.py:
     danger: Restarts nova-compute, takes access to folders away from it, and bypasses its check for unknown instances.
     tests: [tests/unit/openstack/nova/test_compute_node.py, tests/unit/openstack/test_systems.py]
-  tasks/openstack/nova/nodes/memory.py:
+  tasks/openstack/nova/nodes/reserved_memory.py:
     danger: Decides how much memory Nova may give to instances.
     tests: [tests/unit/openstack/nova/test_compute_node.py]
   tasks/openstack/nova/nodes/guest_volumes.py:

@@ -17,7 +17,7 @@ dangerous:
     survivors:
       "prepare_cloud: no filter: image.source":
         The task itself downloads nothing for an image without a source.
-  tasks/openstack/backups/checks.py:
+  tasks/openstack/backups/backup_blockers.py:
     danger: Decides whether a backup without some hosts has all data.
     tests: [tests/unit/site/test_backup.py, tests/unit/openstack/test_refused_clouds.py]
   tasks/openstack/backups/restore.py:
@@ -68,7 +68,7 @@ dangerous:
   tasks/site/backups/seals.py:
     danger: Decides whether a backup is from the operator.
     tests: [tests/unit/site/test_backup_seals.py]
-  tasks/site/backups/copies.py:
+  tasks/site/backups/detect_copy.py:
     danger: Keeps a copy of the cloud from writing to the store.
     tests: [tests/unit/site/test_backup_seals.py]
   tasks/storage/backups/versions.py:
@@ -127,10 +127,10 @@ dangerous:
   tasks/openstack/ceph_access/libvirt_keys.py:
     danger: Takes keys from libvirt, and changes the definitions of instances.
     tests: [tests/unit/openstack/test_old_ceph_users.py, tests/unit/openstack/nova/test_compute_node.py]
-  tasks/openstack/ceph_access/attachments.py:
+  tasks/openstack/ceph_access/move_attachments.py:
     danger: Changes the user with which instances open their volumes.
     tests: [tests/unit/openstack/test_old_ceph_users.py]
-  tasks/openstack/rabbitmq/authority.py:
+  tasks/openstack/rabbitmq/replace_ca.py:
     danger: Replaces the certificates by which the members of RabbitMQ reach each other.
     tests: [tests/unit/openstack/test_rabbitmq_authority.py]
   tasks/site/change_secret.py:
@@ -142,12 +142,12 @@ dangerous:
   tasks/openstack/firewall/deploy.py:
     danger: Loads packet filters, which can cut off hosts from each other.
     tests: [tests/unit/openstack/test_firewall.py]
-  tasks/openstack/security/certificates.py:
+  tasks/openstack/security/install_certificates.py:
     danger: Replaces the certificates of QEMU, and adds a CA to the system.
-    tests: [tests/unit/openstack/test_certificates.py]
+    tests: [tests/unit/openstack/test_install_certificates.py]
   tasks/openstack/renew_certificates.py:
     danger: Replaces certificates and restarts services, without an operator.
-    tests: [tests/unit/openstack/test_certificates.py]
+    tests: [tests/unit/openstack/test_install_certificates.py]
   tasks/openstack/verification/leftovers.py:
     danger: Deletes projects with their instances, volumes and networks.
     tests: [tests/unit/openstack/test_verify.py]
@@ -176,7 +176,7 @@ dangerous:
     tests:
       - tests/unit/openstack/config/test_apply_guards.py
       - tests/unit/openstack/config/test_declared.py
-  tasks/openstack/config/declared.py:
+  tasks/openstack/config/operator_options.py:
     danger: Decides whose value an option gets.
     tests: [tests/unit/openstack/config/test_declared.py]
   tasks/openstack/config/host_name.py:
@@ -216,7 +216,7 @@ dangerous:
     survivors:
       "deploy_ldap: no argument: serial=1 (3)":
         Controllers share a group, so they take turns for their restarts anyway.
-  tasks/openstack/keystone/directory.py:
+  tasks/openstack/keystone/try_directory.py:
     danger: Refuses settings that would break a domain, and sends passwords that count towards a lock-out.
     tests:
       - tests/unit/openstack/keystone/test_deploy_ldap.py
@@ -368,9 +368,9 @@ dangerous:
   tasks/openstack/proxies/haproxy.py:
     danger: Restarts the HAProxy of the services.
     tests: [tests/unit/openstack/test_cloud_shape.py, tests/unit/site/test_growth.py]
-  tasks/openstack/proxies/cache.py:
+  tasks/openstack/proxies/memcached_tls.py:
     danger: Closes the way on which the services of an older cloud reach memcached.
-    tests: [tests/unit/openstack/proxies/test_cache.py]
+    tests: [tests/unit/openstack/proxies/test_memcached_tls.py]
   tasks/openstack/hosts/restart_in_turn.py:
     danger: Restarts the members of RabbitMQ and OVN, and the copies of other services.
     tests: [tests/unit/openstack/test_turns.py]
@@ -386,9 +386,9 @@ harmless:
   tasks/site/backups/files.py: Only deletes its own copies, and unpacks files on the hosts that restore.py has chosen.
   tasks/site/backups/host_state.py: Only writes the marker of a restore.
   tasks/site/backups/store.py: Only runs the scripts of other modules.
-  tasks/openstack/security/permissions.py: Only sets owners and modes with which each service can still read its files.
+  tasks/openstack/security/file_permissions.py: Only sets owners and modes with which each service can still read its files.
   tasks/openstack/verification/verify.py: Only creates a flavor and an image, and runs Tempest in its own projects.
   tasks/openstack/ceph/pools.py: Only creates pools, and users with derived keys.
-  tasks/openstack/proxies/queues.py: Writes two files of HAProxy, and tells it which addresses have no queue.
+  tasks/openstack/proxies/request_limits.py: Writes two files of HAProxy, and tells it which addresses have no queue.
   tasks/openstack/proxies/access_files.py: Writes two files without secrets on this machine, and keeps the old ones.
   tasks/openstack/horizon/sessions.py: Only installs and starts memcached, and writes its own file of settings.

@@ -29,13 +29,13 @@ dangerous:
   tasks/system/disks/data_disk.py:
     danger: Wipes, partitions and formats a disk.
     tests: [tests/unit/system/test_data_disk_guards.py, tests/unit/system/test_data_disk.py]
-  tasks/system/disks/plan.py:
+  tasks/system/disks/data_disk_plan.py:
     danger: Decides whether a disk is wiped or formatted.
     tests:
       - tests/unit/system/test_data_disk_guards.py
       - tests/unit/system/test_data_disk.py
       - tests/unit/storage/test_lvm_guards.py
-  tasks/system/disks/state.py:
+  tasks/system/disks/read_disk.py:
     danger: Decides whether a disk is in use, or has the operating system.
     tests:
       - tests/unit/system/test_data_disk_guards.py

@@ -75,7 +75,7 @@ dangerous:
         Both tasks do nothing on a hypervisor that is not the declared one.
       "_delete_old_vm: no reason: new_vm is None":
         Without the VM the other reason raises an error, before any change.
-  tasks/vm/migration/copy.py:
+  tasks/vm/migration/offline_copy.py:
     danger: Writes, rebases and deletes copies of disks, and starts a VM that another hypervisor has too.
     tests: [tests/unit/vm/test_migrate_guards.py]
   tasks/vm/migration/live.py:

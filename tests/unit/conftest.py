@@ -102,7 +102,7 @@ def both_runners(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
         yield
         return
     with closing(SharingRunner(**request.getfixturevalue("dask_settings"))) as runner:
-        monkeypatch.setattr("nornir_stack.execution.placement.THIS_MACHINE", runner)
+        monkeypatch.setattr("nornir_stack.execution.local_or_worker.THIS_MACHINE", runner)
         monkeypatch.setattr("nornir_stack.execution.dask.runner._site_of", lambda _: SITE)
-        monkeypatch.setattr("nornir_stack.execution.dask.cluster.CONNECT_SECONDS", 120)
+        monkeypatch.setattr("nornir_stack.execution.dask.find_workers.CONNECT_SECONDS", 120)
         yield

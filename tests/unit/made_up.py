@@ -10,7 +10,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Run, chain
 from nornir_stack.chains.chain import Chain
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.errors import ConnectError, RefusedError
 from nornir_stack.execution.chain_parts import Check, Plan, Stage, bind
 from nornir_stack.results.task_result import Result

@@ -30,7 +30,7 @@ import pytest
 from nornir.core import Nornir
 
 from nornir_stack import Chain, Run, Selector, Stage, Survey, all_hosts, connections
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.changes.run_state import SignalEvent
 from nornir_stack.commands import Command, Output
 from nornir_stack.connections.shell.session import Account
@@ -327,7 +327,7 @@ class _Clock(threading.local):
 _CLOCK = _Clock()
 _WAITING_MODULES = (
     "nornir_stack.tasks.",
-    *(f"nornir_stack.execution.{name}" for name in ("chain_run", "stage_run", "checks", "run_context")),
+    *(f"nornir_stack.execution.{name}" for name in ("chain_run", "stage_run", "stage_checks", "run_context")),
     "nornir_stack.node.commands",
 )
 

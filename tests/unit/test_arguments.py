@@ -6,8 +6,8 @@ import pytest
 from nornir.plugins.runners import SerialRunner
 
 from nornir_stack import Duration, Node, UsageError, all_hosts, bind, chain, parses_arguments
+from nornir_stack.cli.find_tasks import entries
 from nornir_stack.cli.parameters import arguments, parameters
-from nornir_stack.cli.registry import entries
 from nornir_stack.signatures import signature_of
 from nornir_stack.tasks import system
 from nornir_stack.value_parsers import as_written

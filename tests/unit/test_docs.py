@@ -14,7 +14,7 @@ import pytest
 from jsonschema import Draft202012Validator
 from nornir.core.plugins.connections import ConnectionPluginRegister
 
-from nornir_stack.cli import registry as catalogue
+from nornir_stack.cli import find_tasks as catalogue
 from nornir_stack.cli.main import main
 from nornir_stack.cli.options.parser import build
 from nornir_stack.cli.parameters import arguments, parameters

@@ -17,7 +17,7 @@ import pytest
 
 import nornir_stack
 from nornir_stack import tasks
-from nornir_stack.cli.registry import entries, find
+from nornir_stack.cli.find_tasks import entries, find
 from nornir_stack.inventory.roles import known_roles
 from tests import ROOT
 
@@ -91,7 +91,7 @@ def test_a_command_survives_a_lazy_import_of_its_module() -> None:
     """The doors have such imports. Python would then take the name of the command for that of its module."""
     code = """
 from nornir_stack import tasks
-from nornir_stack.cli.registry import entries
+from nornir_stack.cli.find_tasks import entries
 for entry in entries():
     exec(f"lazy from {getattr(tasks, entry.domain).__name__}.{entry.name.partition('.')[2]} import unused")
 print({type(getattr(getattr(tasks, entry.domain), entry.name.partition(".")[2])).__name__ for entry in entries()})
@@ -103,7 +103,7 @@ def test_names_are_known_without_their_modules() -> None:
     """Tab and the completion of the shell are fast, because they import only the faces."""
     code = """
 import sys
-from nornir_stack.cli.registry import entries
+from nornir_stack.cli.find_tasks import entries
 from nornir_stack.tasks import nova
 assert "drain_node" in dir(nova)
 assert "nova.drain_node" in [entry.name for entry in entries()]

@@ -26,6 +26,7 @@ ORDER = """
     connections.libvirt  connections.mongodb  connections.mysql  connections.netmiko  connections.openstack
     connections.port_probe  connections.tempest  connections.client
     node  arguments  results  rollback  connections  changes  remote_files  settings  validation  selection  commands
+    command_limits
     entry_points  paths  caching  signatures  stored_formats  text  value_parsers  secret  lock_held_error
     errors  redaction
     quick_import  quick_exit  exit_codes  faces
@@ -52,7 +53,7 @@ PUBLIC = {
     "value_parsers",
 }
 # The rounds in which Galera starts its members use `Plan`, which is not public.
-INTERNAL_PLAN = ("tasks.galera.steps.stages", "execution.chain_parts")
+INTERNAL_PLAN = ("tasks.galera.steps.plan_to_stages", "execution.chain_parts")
 
 
 def module_name(path: Path) -> str:
@@ -135,7 +136,7 @@ def test_no_import_cycle() -> None:
 def test_hidden_imports_count() -> None:
     """The tests above see lazy imports, those in functions, and the modules behind the names of a stub."""
     assert "nornir_stack.reports.html" in imports_of("nornir_stack.reports.report")
-    assert "nornir_stack.execution.dask.worker" in imports_of("nornir_stack.execution.dask.cluster")
+    assert "nornir_stack.execution.dask.worker" in imports_of("nornir_stack.execution.dask.find_workers")
     assert source_of("nornir_stack", "Stage") == "nornir_stack.execution.chain_parts"
 
 

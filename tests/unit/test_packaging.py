@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from packaging.requirements import Requirement
 
-from nornir_stack.cli.registry import Entry, entries
+from nornir_stack.cli.find_tasks import Entry, entries
 from tests import ROOT
 
 _BUILD_SECONDS = 240

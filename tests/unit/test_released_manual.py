@@ -8,9 +8,9 @@ import pytest
 
 import nornir_stack
 from nornir_stack import testing
+from nornir_stack.cli.find_tasks import find
 from nornir_stack.cli.main import main
 from nornir_stack.cli.parameters import parameters
-from nornir_stack.cli.registry import find
 from nornir_stack.signatures import signature_of
 from tests import ROOT
 from tests.integration.released import COMMIT

@@ -20,9 +20,9 @@ from nornir_stack.notifications.incident_files import open_incidents
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.scheduler.systemd_and_cron import owner
 from nornir_stack.tasks.keys.master_secret import derive_lasting
-from nornir_stack.tasks.maintenance.archives.status import _INSPECT
+from nornir_stack.tasks.maintenance.archives.list_and_expire import _INSPECT
 from nornir_stack.tasks.maintenance.health.trends import parse_samples
-from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, read_note
+from nornir_stack.tasks.maintenance.outage.resume_note import NOTE_FILE, read_note
 from nornir_stack.tasks.maintenance.service_state import parse_stopped_services
 from nornir_stack.tasks.networking.links import links
 from nornir_stack.tasks.networking.state.applied_state import APPLIED_STATE_FILE, parse_applied_state

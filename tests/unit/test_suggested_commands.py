@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack.cli.find_tasks import find
 from nornir_stack.cli.parameters import parameters
-from nornir_stack.cli.registry import find
 from tests import ROOT
 
 if TYPE_CHECKING:

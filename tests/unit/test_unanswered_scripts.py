@@ -7,7 +7,7 @@ from nornir_stack.tasks.maintenance.health.checks.ovs_ports import OVS_PORTS
 from nornir_stack.tasks.maintenance.health.checks.rabbitmq import RABBITMQ
 from nornir_stack.tasks.maintenance.health.checks.units import UNITS
 from nornir_stack.tasks.maintenance.health.collect import PRELUDE
-from nornir_stack.tasks.maintenance.patching.state import _PROBE, parse_patch_state
+from nornir_stack.tasks.maintenance.patching.pending_updates import _PROBE, parse_patch_state
 from nornir_stack.tasks.maintenance.power import _LIST_VMS
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import _OWNERS
 from tests import ROOT

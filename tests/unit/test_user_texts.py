@@ -17,7 +17,7 @@ from ruamel.yaml import YAML
 from nornir_stack import Node, Secret, WriteFile, apply_with_rollback
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.redaction.masking import MASK, contains_secret, redact
-from nornir_stack.redaction.spellings import find_spellings
+from nornir_stack.redaction.secret_encodings import find_spellings
 from nornir_stack.tasks import system
 
 VALUE = 'Salz&Pfeffer\'s <7> "Wal\\nuß" $5 100%'
@@ -155,7 +155,7 @@ def test_outputs_hide_each_spelling_in_one_line(name):
 
 
 def test_a_large_content_is_private(nr, tmp_path, monkeypatch):
-    monkeypatch.setattr("nornir_stack.remote_files.shell.batches.PIECE_BYTES", 40)
+    monkeypatch.setattr("nornir_stack.remote_files.shell.pieces_and_batches.PIECE_BYTES", 40)
     run(nr, lambda node: node.write_file(f"{tmp_path}/file", SPELLINGS["wrapped base64"](Secret(literal=VALUE).reveal())))
     assert mode(tmp_path / "file") == 0o600
 

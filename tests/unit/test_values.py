@@ -13,7 +13,7 @@ from nornir_stack import UsageError
 from nornir_stack.remote_files.secret_modes import choose_mode
 from nornir_stack.remote_files.states import new_directory
 from nornir_stack.settings import Size
-from nornir_stack.tasks.galera.backups.target import parse_target
+from nornir_stack.tasks.galera.backups.point_in_time import parse_target
 from nornir_stack.value_parsers import (
     as_address,
     is_device_name,

@@ -20,7 +20,7 @@ from nornir_stack.inventory.json_schema import SCHEMA_FILE, schema_text
 from nornir_stack.inventory.schedule_settings import schedule_settings
 from nornir_stack.inventory.yaml_source import INVENTORY_FORMAT
 from nornir_stack.lab.keys import create_password
-from nornir_stack.scheduler.jobs import fitting_jobs
+from nornir_stack.scheduler.jobs_and_times import fitting_jobs
 from nornir_stack.scheduler.systemd_and_cron import crontab_files
 from nornir_stack.secret import Secret
 lazy from nornir_stack.importers.addresses import read_addresses

@@ -10,8 +10,8 @@ lazy from rich.table import Table
 lazy from rich.text import Text
 lazy from ruamel.yaml import YAML
 
-from nornir_stack.cli import registry
-from nornir_stack.cli.inventory.address_plan import format_differences, format_plans
+from nornir_stack.cli import find_tasks
+from nornir_stack.cli.inventory.address_tables import format_differences, format_plans
 from nornir_stack.cli.inventory.sync import show_drift
 from nornir_stack.cli.open_inventory import open_inventory
 from nornir_stack.cli.output import print_error, print_line
@@ -92,7 +92,7 @@ def _observe(
     """Read the addresses of all hosts. Return differences from the plan, and hosts without an answer."""
     linux = Selector("Linux hosts", lambda host: host.get("connection") not in {"netmiko", "openstack", "libvirt"})
     with open_inventory(folder) as nr:
-        seen = survey(nr, registry.find("networking.status").load(), linux)
+        seen = survey(nr, find_tasks.find("networking.status").load(), linux)
     current = {
         host: {name: (*link.addresses, *link.dynamic) for name, link in network.links.items()} for host, network in seen.items()
     }

@@ -2,7 +2,7 @@
 
 import argparse
 
-from nornir_stack.cli.completion import complete_hosts, complete_jobs, complete_names, complete_runs
+from nornir_stack.cli.completion import SHELLS, complete_hosts, complete_jobs, complete_names, complete_runs
 from nornir_stack.cli.options.init import add_init
 from nornir_stack.cli.options.run_and_exec import add_exec, add_run
 from nornir_stack.cli.options.shared import Commands, add_command, add_inventory, add_output, complete_with, formatter
@@ -68,7 +68,7 @@ exit codes:
     _lock(commands)
     _schedule(commands)
     completion = add_command(commands, "completion", "print the completion script for a shell", _COMPLETION)
-    completion.add_argument("shell", choices=("bash", "zsh", "fish"))
+    completion.add_argument("shell", choices=SHELLS)
     return parser
 
 

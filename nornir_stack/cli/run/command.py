@@ -7,14 +7,14 @@ from contextlib import nullcontext, redirect_stdout
 from nornir.core import Nornir
 lazy from rich.console import Console
 
+from nornir_stack.cli.find_tasks import find
 from nornir_stack.cli.open_inventory import open_inventory, show_run
 from nornir_stack.cli.output import check_writable, print_error, print_line, print_result, write_file
 from nornir_stack.cli.parameters import arguments
-from nornir_stack.cli.registry import find
 from nornir_stack.cli.report_formats import format_report
+from nornir_stack.cli.run.ask_operator import agrees, ask_again, has_terminal
 from nornir_stack.cli.run.help_text import help_text
 from nornir_stack.cli.run.named_chain import build_chain, check_limit
-from nornir_stack.cli.run.questions import agrees, ask_again, has_terminal
 from nornir_stack.errors import UsageError
 from nornir_stack.execution.consent import Consent
 from nornir_stack.inventory.declared_secrets import hide_declared_secrets

@@ -11,10 +11,10 @@ from nornir.core.inventory import Inventory
 
 from nornir_stack.chains.chain import Chain
 from nornir_stack.chains.functions import FunctionChain
+from nornir_stack.cli.find_tasks import Entry, find, summary
 from nornir_stack.cli.open_inventory import open_inventory
 from nornir_stack.cli.output import print_line
 from nornir_stack.cli.parameters import arguments, parameters
-from nornir_stack.cli.registry import Entry, find, summary
 from nornir_stack.cli.run.help_text import help_text
 from nornir_stack.cli.run.named_chain import build_chain, check_limit
 from nornir_stack.errors import UsageError

@@ -6,8 +6,8 @@ lazy import inspect
 lazy from docstring_parser import DocstringStyle, parse
 
 from nornir_stack import tasks
+from nornir_stack.cli.find_tasks import Entry
 from nornir_stack.cli.parameters import parameters
-from nornir_stack.cli.registry import Entry
 
 _WIDTH = 100
 

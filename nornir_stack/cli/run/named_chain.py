@@ -2,7 +2,7 @@
 
 from nornir.core import Nornir
 
-from nornir_stack.cli.registry import Entry
+from nornir_stack.cli.find_tasks import Entry
 from nornir_stack.errors import UsageError
 lazy from nornir_stack.chains.chain import Chain
 lazy from nornir_stack.execution.chain_parts import Stage, bind

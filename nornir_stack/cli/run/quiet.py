@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nornir_stack import exit_codes
+from nornir_stack.cli.find_tasks import entries, find
 from nornir_stack.cli.open_inventory import open_inventory
 from nornir_stack.cli.output import exit_code
 from nornir_stack.cli.parameters import arguments
-from nornir_stack.cli.registry import entries, find
 from nornir_stack.cli.run.named_chain import build_chain, check_limit
 from nornir_stack.errors import InventoryError
 from nornir_stack.execution.host_tasks import format_error

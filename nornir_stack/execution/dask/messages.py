@@ -15,7 +15,7 @@ from nornir.core.task import MultiResult, Result, Task
 from tblib.pickling_support import pickle_exception, pickle_traceback
 
 from nornir_stack.changes.log import Change
-from nornir_stack.connections.routes import RoutedDefaults
+from nornir_stack.connections.jump_hosts import RoutedDefaults
 from nornir_stack.execution.dask.tokens import RunLock
 from nornir_stack.redaction.masking import find_secrets, remember_found
 from nornir_stack.remote_files.states import FileState

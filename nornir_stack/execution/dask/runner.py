@@ -20,11 +20,11 @@ from nornir_stack.changes.log import Change, change_log_of
 from nornir_stack.connections.event_loop import run_in_loop
 from nornir_stack.errors import ConnectError, NornirStackError, UsageError, WorkerLostError
 from nornir_stack.execution.dask import tokens
-from nornir_stack.execution.placement import Placement
+from nornir_stack.execution.local_or_worker import Placement
 from nornir_stack.execution.runner import StackRunner, is_closing
 from nornir_stack.lock_held_error import LockedError
 from nornir_stack.selection.selectors import has_shell
-lazy from nornir_stack.execution.dask.cluster import Cluster
+lazy from nornir_stack.execution.dask.find_workers import Cluster
 
 _NOT_REPEATED = "It is not repeated, and its last command may still run. Run the command again."
 _AFTER_LOSS = {
@@ -130,7 +130,7 @@ class DaskRunner(Placement):
         key: str = "",
     ) -> object:
         cluster = self._get_cluster()
-        from nornir_stack.execution.dask.calls import follow_call, pack_request  # noqa: PLC0415  needs the extra
+        from nornir_stack.execution.dask.follow_call import follow_call, pack_request  # noqa: PLC0415  needs the extra
 
         worker = run_in_loop(cluster.get_worker(_site_of(task.host), task.host.name))
         scope = self._scopes.setdefault(task.nornir, uuid4().hex)
@@ -151,7 +151,7 @@ class DaskRunner(Placement):
 
     def _get_cluster(self) -> Cluster:
         with self._turn:
-            from nornir_stack.execution.dask.cluster import Cluster  # noqa: PLC0415  slow, and needs the extra
+            from nornir_stack.execution.dask.find_workers import Cluster  # noqa: PLC0415  slow, and needs the extra
 
             self._cluster = self._cluster or Cluster(*self._options)
             return self._cluster

@@ -21,7 +21,7 @@ from nornir_stack.changes.deadlines import Deadline, set_deadline
 from nornir_stack.changes.log import Change, change_log_of
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.changes.turns import Turns
-from nornir_stack.changes.watching import FORBIDS_CHANGES
+from nornir_stack.changes.unwatched_connections import FORBIDS_CHANGES
 from nornir_stack.connections import interrupt_command, watch_connections
 from nornir_stack.connections.command_log import LOGGER
 from nornir_stack.connections.plugins import register_connections

@@ -5,11 +5,11 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import NamedTuple, Self
 
+from nornir_stack.command_limits import LONG_SECONDS
 from nornir_stack.commands import read_script, sh
 from nornir_stack.file_tasks.local_files import LocalFile
 from nornir_stack.file_tasks.tree.local import Exclusions, LocalTree, Rendered
 from nornir_stack.node import Node
-from nornir_stack.node.timeouts import LONG_SECONDS
 from nornir_stack.remote_files.shell import file_commands
 from nornir_stack.remote_files.states import LINK, FileState
 from nornir_stack.secret import reveal

@@ -7,8 +7,9 @@ One command reads the folder, and one creates many new entries. A file that is r
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from nornir_stack.command_limits import LONG_SECONDS
 from nornir_stack.commands import read_script, sh
-from nornir_stack.file_tasks.arguments import check_attributes, clean_path
+from nornir_stack.file_tasks.argument_checks import check_attributes, clean_path
 from nornir_stack.file_tasks.link import new_link, replace_link
 from nornir_stack.file_tasks.local_files import LocalFile, examining
 from nornir_stack.file_tasks.tree.comparison import mode_of, new_mode, plan_tree
@@ -17,10 +18,9 @@ from nornir_stack.file_tasks.tree.on_host import HostTree, read_tree
 from nornir_stack.file_tasks.upload import read_target, send_large_file
 from nornir_stack.node import Node
 from nornir_stack.node.login_checks import guard_logins
-from nornir_stack.node.timeouts import LONG_SECONDS
 from nornir_stack.remote_files.comparison import FileChange, plan_attributes, plan_directory, plan_removal, plan_write
 from nornir_stack.remote_files.diffs import unified_diff
-from nornir_stack.remote_files.shell import batches, file_commands
+from nornir_stack.remote_files.shell import file_commands, pieces_and_batches
 from nornir_stack.remote_files.shell.creation import NewEntry, create_entries
 from nornir_stack.remote_files.states import (
     DIFF_BYTES,
@@ -101,8 +101,8 @@ class _Writer:
         return small, large
 
     def create(self, names: Sequence[str]) -> None:
-        small, large = self._split_large(names, batches.PIECE_BYTES)
-        for batch in batches.in_batches(small, self._bytes_of):
+        small, large = self._split_large(names, pieces_and_batches.PIECE_BYTES)
+        for batch in pieces_and_batches.in_batches(small, self._bytes_of):
             self._create_batch(batch)
         for name, file in large.items():
             send_large_file(self._node, file, self._path(name), None, mode=mode_of(file, self._owner), owner=self._owner)
@@ -157,7 +157,7 @@ class _Writer:
 
     def update(self, names: Sequence[str]) -> None:
         small, large = self._split_large(names, DIFF_BYTES)
-        for batch in batches.in_batches(small, self._bytes_of):
+        for batch in pieces_and_batches.in_batches(small, self._bytes_of):
             self._update_batch(batch)
         for name, file in large.items():
             path = self._path(name)
@@ -187,7 +187,7 @@ class _Writer:
         return dict(zip(names, states, strict=True))
 
     def remove(self, names: Sequence[str]) -> None:
-        for batch in batches.in_batches(names, self._bytes_of):
+        for batch in pieces_and_batches.in_batches(names, self._bytes_of):
             listed = {name: self._now.state(name) for name in batch}
             states = self._read_states([name for name in batch if listed[name].kind.startswith("regular")])
             self._files.apply(*(self._plan_removal(name, states.get(name) or listed[name]) for name in batch))

@@ -13,7 +13,7 @@ from typing import Literal
 from nornir_stack.commands import Command
 from nornir_stack.remote_files.comparison import FileChange
 from nornir_stack.remote_files.shell import file_commands
-from nornir_stack.remote_files.shell.batches import Step
+from nornir_stack.remote_files.shell.pieces_and_batches import Step
 from nornir_stack.remote_files.states import checksum_of
 from nornir_stack.secret import reveal
 from nornir_stack.text import shorten_list

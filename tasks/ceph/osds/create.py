@@ -8,7 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Size, observe, read_script, settings_of, sh
 from nornir_stack.tasks import system
 from nornir_stack.tasks.ceph.cluster.options import set_options
-from nornir_stack.tasks.ceph.osds.plan import FILE, HostStorage, Osd
+from nornir_stack.tasks.ceph.osds.choose_disks import FILE, HostStorage, Osd
 from nornir_stack.tasks.ceph.settings import Ceph
 from nornir_stack.tasks.ceph.users.clients import require_own_config
 from nornir_stack.tasks.system.door import WIPE_DISK_SCRIPT, read_disk, read_facts

@@ -3,7 +3,7 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, bind, hosts, read_script, sh
-from nornir_stack.tasks.ceph.osds.plan import Osd
+from nornir_stack.tasks.ceph.osds.choose_disks import Osd
 from nornir_stack.tasks.ceph.settings import COPY_SECONDS
 
 _ERASE = read_script("erase_disk.sh")

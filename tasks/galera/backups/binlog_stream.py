@@ -13,11 +13,11 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Secret, Stage, bind, hosts, read_script, sh
 from nornir_stack.tasks import system
-from nornir_stack.tasks.galera.backups.binlogs import next_binlog
 from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access, require_password
 from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest, read_store
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password
-from nornir_stack.tasks.galera.backups.streams import STREAM_FORMAT, Stream
+from nornir_stack.tasks.galera.backups.find_binlogs import next_binlog
+from nornir_stack.tasks.galera.backups.stream_marks import STREAM_FORMAT, Stream
 from nornir_stack.tasks.galera.backups.take_backup import transfer_address
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_last_member
@@ -28,7 +28,8 @@ from nornir_stack.text import format_endpoint
 UNIT, RECEIVER = "galera-binlogs", "galera-binlogs-receiver"
 POSITION = f"/var/lib/nornir-stack/{UNIT}"
 STORAGE_HOST = READ_PASSWORD + read_script("storage_host.sh")
-STREAM_BINLOGS = read_script("stream_binlogs.sh")
+_COPY_SECONDS = 10  # the pause between two copies
+STREAM_BINLOGS = f"pause={_COPY_SECONDS}\n" + read_script("stream_binlogs.sh")
 _IDENTITY_DAYS = 3650  # a stream ends with the next backup
 _START_SECONDS = 180.0
 _NOTE = "# Written by nornir_stack (galera.backup)."

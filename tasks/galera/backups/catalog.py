@@ -15,7 +15,7 @@ from nornir.core.inventory import Inventory
 
 from nornir_stack import LaterFormatError, Node, Survey, UsageError, read_script, settings_of, sh
 from nornir_stack.stored_formats import StoredFormat
-from nornir_stack.tasks.galera.backups.streams import Stream, parse_streams
+from nornir_stack.tasks.galera.backups.stream_marks import Stream, parse_streams
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.text import parse_lists

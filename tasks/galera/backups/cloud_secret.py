@@ -4,7 +4,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, role
 from nornir_stack.tasks.galera.backups.catalog import Backup
-from nornir_stack.tasks.galera.backups.target import Target
+from nornir_stack.tasks.galera.backups.point_in_time import Target
 from nornir_stack.tasks.galera.member.declared import serves_cloud
 from nornir_stack.tasks.keys.door import UNFINISHED_SECRET, read_secret_time
 from nornir_stack.text import format_utc

@@ -6,11 +6,11 @@ from functools import partial
 from nornir.core.task import Task
 
 from nornir_stack import Node, Secret, Stage, bind, hosts, read_script, sh, show_transfer
-from nornir_stack.tasks.galera.backups.binlogs import LogSource
 from nornir_stack.tasks.galera.backups.bucket import download_files, install_rclone
 from nornir_stack.tasks.galera.backups.catalog import BUCKETS, DATA, PLAIN_BUCKET, cluster_folder
+from nornir_stack.tasks.galera.backups.choose_backup import Recovery
 from nornir_stack.tasks.galera.backups.encryption import DECRYPT, with_password
-from nornir_stack.tasks.galera.backups.recovery import Recovery
+from nornir_stack.tasks.galera.backups.find_binlogs import LogSource
 from nornir_stack.tasks.galera.backups.take_backup import install_tools, transfer_address
 from nornir_stack.tasks.galera.member.observe import find_datadir, read_member
 from nornir_stack.tasks.storage.door import (

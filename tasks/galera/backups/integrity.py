@@ -6,7 +6,7 @@ from nornir_stack import Node, read_script
 from nornir_stack.tasks.galera.backups.bucket import rclone_command
 from nornir_stack.tasks.galera.backups.catalog import BackupStore, cluster_folder
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id, with_password
-from nornir_stack.tasks.galera.backups.streams import Stream
+from nornir_stack.tasks.galera.backups.stream_marks import Stream
 from nornir_stack.text import parse_lists
 
 CHECK_ON_HOST = read_script("files_on_host.sh", "check_backups.sh")

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 
-from nornir_stack.tasks.galera.backups.binlogs import NO_END, LogSource, binlog_number, next_binlog
+from nornir_stack.tasks.galera.backups.find_binlogs import NO_END, LogSource, binlog_number, next_binlog
 
 STAMP = "%Y%m%d%H%M%S"
 

@@ -6,15 +6,15 @@ from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, Result, Selector, hosts, read_script, role, sh
+from nornir_stack.tasks.galera.backups.backup_plan import BackupInputs
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
 from nornir_stack.tasks.galera.backups.catalog import read_store
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.origin import read_origin
-from nornir_stack.tasks.galera.backups.plan import BackupInputs
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
 from nornir_stack.tasks.galera.member.observe import get_member_settings
 from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
-from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
+from nornir_stack.tasks.galera.steps.read_restart_facts import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 from nornir_stack.text import parse_lists
 

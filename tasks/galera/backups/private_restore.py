@@ -3,13 +3,13 @@
 from dataclasses import dataclass
 
 from nornir_stack import RefusedError, Survey
+from nornir_stack.tasks.galera.backups.backup_plan import rolling_targets
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore
-from nornir_stack.tasks.galera.backups.lineage import choose_cluster
-from nornir_stack.tasks.galera.backups.plan import rolling_targets
-from nornir_stack.tasks.galera.backups.recovery import LogsByCluster, Recovery, choose_backup, plan_recovery
-from nornir_stack.tasks.galera.backups.releases import require_release
+from nornir_stack.tasks.galera.backups.choose_backup import LogsByCluster, Recovery, choose_backup, plan_recovery
+from nornir_stack.tasks.galera.backups.choose_cluster import choose_cluster
+from nornir_stack.tasks.galera.backups.point_in_time import Target
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs, backup_places, live_logs, member_survey, require_space
-from nornir_stack.tasks.galera.backups.target import Target
+from nornir_stack.tasks.galera.backups.same_release import require_release
 from nornir_stack.tasks.galera.planning.restart_order import current_writers
 
 

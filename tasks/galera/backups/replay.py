@@ -8,12 +8,12 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, sh
 from nornir_stack.tasks.galera.backups.catalog import Backup
+from nornir_stack.tasks.galera.backups.choose_backup import Recovery
 from nornir_stack.tasks.galera.backups.fetch import UNIT, source_folder, staging_folder
-from nornir_stack.tasks.galera.backups.history import merge_tracks
 from nornir_stack.tasks.galera.backups.log_index import Entry, Track, format_stamp, parse_stamp, parse_track
-from nornir_stack.tasks.galera.backups.recovery import Recovery
+from nornir_stack.tasks.galera.backups.merge_binlogs import merge_tracks
 from nornir_stack.tasks.galera.backups.replay_plan import Replay, plan_replay
-from nornir_stack.tasks.galera.backups.verify import SAME_RELEASE
+from nornir_stack.tasks.galera.backups.verify_and_delete import SAME_RELEASE
 from nornir_stack.tasks.storage.door import DAY_SECONDS, run_transient_unit, show_unit_transfer
 from nornir_stack.text import format_utc
 

@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from nornir_stack import RefusedError
-from nornir_stack.tasks.galera.backups.binlogs import NO_END
-from nornir_stack.tasks.galera.backups.history import History, Piece
+from nornir_stack.tasks.galera.backups.find_binlogs import NO_END
 from nornir_stack.tasks.galera.backups.log_index import Entry, Track
-from nornir_stack.tasks.galera.backups.target import Target
+from nornir_stack.tasks.galera.backups.merge_binlogs import History, Piece
+from nornir_stack.tasks.galera.backups.point_in_time import Target
 from nornir_stack.text import format_utc
 
 _SHOWN_STRETCHES = 3

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 
 from nornir_stack import Survey
-from nornir_stack.tasks.galera.backups.binlogs import UNKNOWN_END, find_end, list_sources
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, restore_chain
+from nornir_stack.tasks.galera.backups.find_binlogs import UNKNOWN_END, find_end, list_sources
 from nornir_stack.text import format_utc
 
 Window = tuple[int, int]

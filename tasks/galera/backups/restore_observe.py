@@ -5,16 +5,16 @@ from collections.abc import Sequence
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, Survey, bind, read_script, sh
-from nornir_stack.tasks.galera.backups.binlogs import NO_END, LiveLog, LiveLogs
+from nornir_stack.tasks.galera.backups.backup_plan import silent_storage_problem
 from nornir_stack.tasks.galera.backups.bucket import provide_rclone
-from nornir_stack.tasks.galera.backups.markers import PLACED, STAGED, parse_marker
+from nornir_stack.tasks.galera.backups.find_binlogs import NO_END, LiveLog, LiveLogs
 from nornir_stack.tasks.galera.backups.observe import (
     OBSERVE_SECONDS,
     backup_hosts,
     observe_host,
     product_blockers,
 )
-from nornir_stack.tasks.galera.backups.plan import silent_storage_problem
+from nornir_stack.tasks.galera.backups.restore_markers import PLACED, STAGED, parse_marker
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreInputs
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_settings

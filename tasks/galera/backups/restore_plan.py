@@ -5,12 +5,9 @@ from dataclasses import dataclass, field, replace
 from shlex import quote
 
 from nornir_stack import ConnectReason, RefusedError, Survey, format_size, join_words
-from nornir_stack.tasks.galera.backups.binlogs import LiveLogs
+from nornir_stack.tasks.galera.backups.backup_plan import SPARE, BackupInputs
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, add_bucket
-from nornir_stack.tasks.galera.backups.lineage import choose_cluster
-from nornir_stack.tasks.galera.backups.markers import RestoreMarker
-from nornir_stack.tasks.galera.backups.plan import SPARE, BackupInputs
-from nornir_stack.tasks.galera.backups.recovery import (
+from nornir_stack.tasks.galera.backups.choose_backup import (
     LogsByCluster,
     Recovery,
     choose_backup,
@@ -18,8 +15,11 @@ from nornir_stack.tasks.galera.backups.recovery import (
     plan_recovery,
     require_chain,
 )
-from nornir_stack.tasks.galera.backups.releases import require_release
-from nornir_stack.tasks.galera.backups.target import LATEST, Target
+from nornir_stack.tasks.galera.backups.choose_cluster import choose_cluster
+from nornir_stack.tasks.galera.backups.find_binlogs import LiveLogs
+from nornir_stack.tasks.galera.backups.point_in_time import LATEST, Target
+from nornir_stack.tasks.galera.backups.restore_markers import RestoreMarker
+from nornir_stack.tasks.galera.backups.same_release import require_release
 from nornir_stack.tasks.galera.planning.components import unresponsive_message
 from nornir_stack.tasks.galera.planning.health import transition_problems
 from nornir_stack.tasks.galera.planning.member import Member, Position

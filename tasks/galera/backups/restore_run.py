@@ -6,8 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, find_text, observe, read_script, sh, write_own_file
 from nornir_stack.tasks.galera.backups.fetch import remove_staging, staging_folder
-from nornir_stack.tasks.galera.backups.history import merge_tracks
-from nornir_stack.tasks.galera.backups.markers import PLACED, STAGED, UNFINISHED_RESTORE, RestoreMarker, parse_marker
+from nornir_stack.tasks.galera.backups.merge_binlogs import merge_tracks
 from nornir_stack.tasks.galera.backups.replay import (
     Progress,
     plan_to_target,
@@ -17,11 +16,12 @@ from nornir_stack.tasks.galera.backups.replay import (
     replay_and_save,
 )
 from nornir_stack.tasks.galera.backups.replay_plan import Replay, end_with_commit, plan_replay
+from nornir_stack.tasks.galera.backups.restore_markers import PLACED, STAGED, UNFINISHED_RESTORE, RestoreMarker, parse_marker
 from nornir_stack.tasks.galera.backups.restore_plan import RestorePlan
 from nornir_stack.tasks.galera.member.datadir import SAVED_STATES
-from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.member.inspect_links import inspect_member
 from nornir_stack.tasks.galera.member.observe import find_datadir, get_member_settings, read_member
-from nornir_stack.tasks.galera.member.service import stop_service
+from nornir_stack.tasks.galera.member.server_unit import stop_service
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
 

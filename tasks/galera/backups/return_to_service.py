@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from nornir_stack import Check, Run, Survey, bind, chain, hosts, join_words
 from nornir_stack.tasks.galera.backups.catalog import Backup
 from nornir_stack.tasks.galera.backups.events import enable_events, list_waiting_events
-from nornir_stack.tasks.galera.backups.markers import RestoreMarker
+from nornir_stack.tasks.galera.backups.restore_markers import RestoreMarker
 from nornir_stack.tasks.galera.client_view.heartbeat import Attempt, create_heartbeat, read_heartbeat_password, try_as_client
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.time_limits import RETURN_SECONDS

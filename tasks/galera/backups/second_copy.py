@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 
 from nornir_stack import Chain, Node, Secret, Stage, Survey, bind, hosts, read_script, sh
+from nornir_stack.tasks.galera.backups.backup_plan import BackupInputs, BackupPlan, rolling_targets
 from nornir_stack.tasks.galera.backups.bucket import install_rclone
 from nornir_stack.tasks.galera.backups.catalog import UNFINISHED, Backup, cluster_folder, restore_chain
-from nornir_stack.tasks.galera.backups.plan import BackupInputs, BackupPlan, rolling_targets
 from nornir_stack.tasks.galera.backups.take_backup import UNIT, install_tools, transfer_address
-from nornir_stack.tasks.galera.backups.verify import remove_failed, remove_unfinished
+from nornir_stack.tasks.galera.backups.verify_and_delete import remove_failed, remove_unfinished
 from nornir_stack.tasks.galera.planning.restart_order import current_writers, member_survey
 from nornir_stack.tasks.storage.door import (
     DAY_SECONDS,

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2154
-# Copy what is new in the binary logs of this member to a store, every ten seconds. docs/reference/galera-backups.md has the formats.
-# The caller sets $store, and $encrypted if only the parts are encrypted.
+# Copy what is new in the binary logs of this member to a store, every $pause seconds. docs/reference/galera-backups.md has the formats.
+# The caller sets $pause and $store, and $encrypted if only the parts are encrypted.
 # $1: folder in the store, $2: label of the backup that the logs continue, $3: the first log to copy, $4: the folder of the logs,
 # $5: their index, $6: a file for the state, so that a restart continues, $7: the name of this member, unless it made the backup.
 label=$2 log=$3 data=$4 index=$5 state=$6 member=$7
@@ -71,5 +71,5 @@ copy_new() {
 while :; do
     copy_new
     rm -f -- "$state.part"
-    sleep 10
+    sleep "$pause"
 done

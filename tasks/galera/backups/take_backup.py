@@ -5,11 +5,11 @@ from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Secret, format_size, read_script, settings_of, sh
 from nornir_stack.tasks import system
+from nornir_stack.tasks.galera.backups.backup_plan import BackupPlan
 from nornir_stack.tasks.galera.backups.catalog import DATA, UNFINISHED, cluster_folder
 from nornir_stack.tasks.galera.backups.observe import server_start_id
 from nornir_stack.tasks.galera.backups.origin import record_origin
-from nornir_stack.tasks.galera.backups.plan import BackupPlan
-from nornir_stack.tasks.galera.backups.releases import install_release
+from nornir_stack.tasks.galera.backups.same_release import install_release
 from nornir_stack.tasks.galera.client_view.heartbeat import create_heartbeat_table
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member

@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.member.observe import (
     require_position,
 )
 from nornir_stack.tasks.galera.member.position import invalidate_seqno
-from nornir_stack.tasks.galera.member.service import run_while_progressing
+from nornir_stack.tasks.galera.member.server_unit import run_while_progressing
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member, Position
 

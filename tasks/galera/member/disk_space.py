@@ -6,9 +6,9 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Survey, read_script, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
-from nornir_stack.tasks.galera.planning.compatibility import Version, parse_version, sst_version_problems
 from nornir_stack.tasks.galera.planning.health import health_problems
 from nornir_stack.tasks.galera.planning.member import Member
+from nornir_stack.tasks.galera.planning.upgrade_blockers import Version, parse_version, sst_version_problems
 from nornir_stack.text import format_size, join_words, parse_pairs
 
 _SCRIPT = read_script("disk_space.sh")

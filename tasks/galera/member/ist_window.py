@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from nornir_stack.settings import Size
-from nornir_stack.tasks.galera.member.metrics import Counters
+from nornir_stack.tasks.galera.member.metrics_and_thresholds import Counters
 from nornir_stack.text import format_duration
 
 _SHORTEST = 600  # A reboot with updates takes up to ten minutes.

@@ -6,7 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import MySqlClient, Node, RefusedError, Result, read_script, sh
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member, remember_position
-from nornir_stack.tasks.galera.member.service import NO_PROGRESS, run_while_progressing
+from nornir_stack.tasks.galera.member.server_unit import NO_PROGRESS, run_while_progressing
 from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import UNDEFINED, ZERO_UUID, Member, Position, with_recovered_position
 

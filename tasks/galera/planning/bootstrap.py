@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from nornir_stack import Survey, join_words
-from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.components import NO_MEMBERS, primary_components, unknown_state_problems
 from nornir_stack.tasks.galera.planning.divergence import (
     data_loss_on_join,
@@ -35,6 +34,7 @@ from nornir_stack.tasks.galera.planning.plan import (
     Wait,
 )
 from nornir_stack.tasks.galera.planning.stalls import idle_donor_problem
+from nornir_stack.tasks.galera.planning.upgrade_blockers import parse_version
 
 
 def plan_deploy(seen: Survey[Member], *, lost: Sequence[str] = ()) -> Decision:

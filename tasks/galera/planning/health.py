@@ -10,11 +10,11 @@ from dataclasses import replace
 from nornir_stack import Survey, join_words
 from nornir_stack.tasks.galera.member.client_access import describe_remedy
 from nornir_stack.tasks.galera.planning.alive import alive_problems
-from nornir_stack.tasks.galera.planning.compatibility import newer_donors, parse_version
 from nornir_stack.tasks.galera.planning.components import membership_problems, primary_components, unknown_state_problems
 from nornir_stack.tasks.galera.planning.given_up import given_up_problems
 from nornir_stack.tasks.galera.planning.member import DONOR, SYNCED, Member, Wsrep
 from nornir_stack.tasks.galera.planning.stalls import idle_donor_problem, stop_risks
+from nornir_stack.tasks.galera.planning.upgrade_blockers import newer_donors, parse_version
 
 
 def describe_state(host: str, member: Member) -> str:

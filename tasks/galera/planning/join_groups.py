@@ -4,9 +4,9 @@ import re
 from collections.abc import Sequence
 
 from nornir_stack import Survey, join_words
-from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.member import UNDEFINED, Member
 from nornir_stack.tasks.galera.planning.plan import StartPlan
+from nornir_stack.tasks.galera.planning.upgrade_blockers import parse_version
 
 
 def join_groups(plan: StartPlan, seen: Survey[Member]) -> list[tuple[str, ...]]:

@@ -15,7 +15,6 @@ from nornir_stack.tasks.galera.planning.bootstrap import (
     plan_join,
     unsafe_but_ahead,
 )
-from nornir_stack.tasks.galera.planning.compatibility import parse_version
 from nornir_stack.tasks.galera.planning.components import primary_components
 from nornir_stack.tasks.galera.planning.divergence import (
     data_loss_on_join,
@@ -38,6 +37,7 @@ from nornir_stack.tasks.galera.planning.plan import (
     Stop,
 )
 from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, full_disks, stall_problems, stalled_members
+from nornir_stack.tasks.galera.planning.upgrade_blockers import parse_version
 
 # From this MariaDB on, pc.bootstrap cannot be set as a provider option while the server runs (MDEV-32800). Where the
 # wsrep-provider plugin is loaded, as in Debian's 11.8, it is a separate variable, which can be set (measured).

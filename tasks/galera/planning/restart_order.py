@@ -10,7 +10,7 @@ from nornir_stack.tasks.galera.planning.given_up import given_up_problems
 from nornir_stack.tasks.galera.planning.health import agreement_problems
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import stop_risks
-from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
+from nornir_stack.tasks.galera.steps.read_restart_facts import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.loadbalancer.door import HaproxyState
 
 _SHOWN_PACKAGES = 4

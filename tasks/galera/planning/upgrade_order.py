@@ -4,15 +4,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from nornir_stack import RefusedError, Survey
-from nornir_stack.tasks.galera.planning.compatibility import (
-    UpgradePreflight,
-    downgrade_problems,
-    format_release,
-    is_on_release,
-    refuse_upgrade,
-    unsupported_path_problems,
-    upgrade_blockers,
-)
 from nornir_stack.tasks.galera.planning.divergence import data_loss_on_join
 from nornir_stack.tasks.galera.planning.restart_order import (
     RestartStep,
@@ -22,7 +13,16 @@ from nornir_stack.tasks.galera.planning.restart_order import (
     stop_blockers,
     writer_last,
 )
-from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
+from nornir_stack.tasks.galera.planning.upgrade_blockers import (
+    UpgradePreflight,
+    downgrade_problems,
+    format_release,
+    is_on_release,
+    refuse_upgrade,
+    unsupported_path_problems,
+    upgrade_blockers,
+)
+from nornir_stack.tasks.galera.steps.read_restart_facts import RollingTarget
 
 NO_RELEASE = "The inventory names no release. Set `galera: release: {version: '11.8'}`. galera.upgrade supports only MariaDB."
 

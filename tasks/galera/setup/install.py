@@ -16,7 +16,7 @@ from nornir_stack.tasks.galera.setup.certificates import ACCEPT_PLAIN, has_file,
 from nornir_stack.tasks.galera.setup.cluster_address import sst_donors
 from nornir_stack.tasks.galera.setup.harmful_options import find_harmful
 from nornir_stack.tasks.galera.setup.refused_options import option_warnings
-from nornir_stack.tasks.galera.setup.releases import version_blockers
+from nornir_stack.tasks.galera.setup.release_check import version_blockers
 from nornir_stack.tasks.galera.setup.repository import configure_repository, install_without_server_upgrade
 from nornir_stack.tasks.galera.setup.view_check import install_view_check
 from nornir_stack.tasks.system.door import list_running

@@ -9,7 +9,7 @@ from nornir.core.task import Task
 from nornir_stack import DatabaseError, MySqlClient, Node, Result, Size, join_words, sh
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.setup.install import declared_config, read_config_options
-from nornir_stack.tasks.galera.setup.releases import release_blockers
+from nornir_stack.tasks.galera.setup.release_check import release_blockers
 
 # One row. Names of hosts have letters, unlike IPv4 addresses; IPv6 addresses have colons. A server also knows users by its own name.
 _QUERY = """

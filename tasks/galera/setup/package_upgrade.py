@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, read_script, sh
-from nornir_stack.tasks.galera.member.actions import prepare_to_join
 from nornir_stack.tasks.galera.member.observe import get_member_settings
-from nornir_stack.tasks.galera.member.service import start_service, stop_service, upgrade_system_tables
+from nornir_stack.tasks.galera.member.server_unit import start_service, stop_service, upgrade_system_tables
+from nornir_stack.tasks.galera.member.start_and_stop import prepare_to_join
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.system.door import (
     PACKAGE_TRANSACTION_SECONDS,

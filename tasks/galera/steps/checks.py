@@ -7,7 +7,7 @@ from typing import Any
 from nornir_stack import Check, RefusedError, Run, Selector, Stage, Survey, chain, hosts, settings_of
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint, open_ports_for_load_balancers, set_tcp_retries
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.member.inspect_links import inspect_member
 from nornir_stack.tasks.galera.member.observe import last_member_status, member_status
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.planning.health import (

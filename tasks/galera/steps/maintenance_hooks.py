@@ -12,13 +12,13 @@ from nornir_stack.tasks.galera.backups.take_backup import transfer_address
 from nornir_stack.tasks.galera.health_endpoint import DRAIN_FLAG
 from nornir_stack.tasks.galera.member.declared import DB, has_one_vote
 from nornir_stack.tasks.galera.member.observe import member_status
-from nornir_stack.tasks.galera.member.service import wait_for_mariadb_upgrade
+from nornir_stack.tasks.galera.member.server_unit import wait_for_mariadb_upgrade
 from nornir_stack.tasks.galera.member.time_limits import AGREE_SECONDS
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
-from nornir_stack.tasks.galera.planning.compatibility import pending_other_release
 from nornir_stack.tasks.galera.planning.health import join_problems
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.galera.steps.rolling import drain_stage, restart_member, return_to_service, safe_to_stop
+from nornir_stack.tasks.galera.planning.upgrade_blockers import pending_other_release
+from nornir_stack.tasks.galera.steps.drain_and_restart import drain_stage, restart_member, return_to_service, safe_to_stop
 from nornir_stack.tasks.galera.steps.shutdown import stop_member
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status
 from nornir_stack.tasks.system.door import RoleState, Upkeep

@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.planning.health import describe_state, stale_memb
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.restart_order import member_survey, writer_last
 from nornir_stack.tasks.galera.planning.stalls import stall_problems
-from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget, observe_target
+from nornir_stack.tasks.galera.steps.read_restart_facts import RollingTarget, observe_target
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 
 SKIPPED = Selector("skipped", lambda host: bool(host.get("skip")))

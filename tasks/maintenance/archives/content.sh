@@ -24,7 +24,7 @@ list_kind() {
 
 # write_definitions FOLDER: write the format of the archive, the list of packages, and the definitions of libvirt's VMs (with the
 # passwords of their consoles), networks and pools. All files have the same time, so that equal content gives an equal digest.
-# shellcheck disable=SC2154  # status.py sets $format
+# shellcheck disable=SC2154  # list_and_expire.py sets $format
 write_definitions() {
     printf %s "$format" >"$1/format" || return
     if command -v dpkg-query >/dev/null; then packages=$(dpkg-query -W); else packages=$(rpm -qa); fi || return

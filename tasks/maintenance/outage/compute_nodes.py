@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 
 from nornir_stack import Cluster, Run, hosts
-from nornir_stack.tasks.maintenance.patching.plan import rank
-from nornir_stack.tasks.maintenance.patching.state import patch_state
+from nornir_stack.tasks.maintenance.patching.order_and_blockers import rank
+from nornir_stack.tasks.maintenance.patching.pending_updates import patch_state
 from nornir_stack.tasks.maintenance.patching.steps import patch_host, patch_member
 from nornir_stack.tasks.openstack.door import COMPUTE, read_reboot_blockers, redundant_machines
 

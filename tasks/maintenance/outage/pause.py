@@ -3,7 +3,7 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node
-from nornir_stack.tasks.maintenance.outage.note import read_note
+from nornir_stack.tasks.maintenance.outage.resume_note import read_note
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE, parse_stopped_services
 from nornir_stack.tasks.system.door import list_running
 

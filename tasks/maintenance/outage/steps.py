@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from nornir_stack import Chain, Run, Survey, bind, hosts
 from nornir_stack.tasks.ceph.door import CEPH, has_noout, set_noout
-from nornir_stack.tasks.maintenance.outage.note import UNIT, Outage, resume_at_boot, write_note
-from nornir_stack.tasks.maintenance.patching.state import PatchState
+from nornir_stack.tasks.maintenance.outage.resume_note import UNIT, Outage, resume_at_boot, write_note
+from nornir_stack.tasks.maintenance.patching.pending_updates import PatchState
 from nornir_stack.tasks.maintenance.patching.upgrade_host import reboot_after_exit, reboot_host
 from nornir_stack.tasks.maintenance.resume import end_outage
 from nornir_stack.tasks.vm.door import active_vms, shut_down_vms

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 
 from nornir_stack import Chain, Check, Cluster, Run, Stage, Survey, bind, hosts
-from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
+from nornir_stack.tasks.maintenance.patching.pending_updates import PatchState, patch_state
 from nornir_stack.tasks.maintenance.patching.upgrade_host import reboot_host, upgrade_packages, useless_reboot_problems
-from nornir_stack.tasks.maintenance.roles import get_upkeep
+from nornir_stack.tasks.maintenance.role_hooks import get_upkeep
 
 _SETTLE_SECONDS = 120.0
 

@@ -7,7 +7,7 @@ from contextlib import suppress
 from nornir.core.task import Task
 
 from nornir_stack import ConnectError, Node, RefusedError, Result, TimedOutError, read_script, sh
-from nornir_stack.tasks.maintenance.patching.state import PatchState, patch_state
+from nornir_stack.tasks.maintenance.patching.pending_updates import PatchState, patch_state
 from nornir_stack.tasks.system.door import (
     PACKAGE_TRANSACTION_SECONDS,
     boot_seconds,
@@ -19,13 +19,14 @@ from nornir_stack.text import format_diff, format_duration
 lazy from nornir_stack.tasks.vm.door import start_anew
 
 _STOP_SECONDS = 600.0  # a VM that is off only afterwards would stay off
+_FRESH_MINUTES = 6 * 60  # older package lists are refreshed
 _LISTS_ARE_FRESH = read_script("lists_are_fresh.sh")
 
 
 def refresh_package_lists(task: Task) -> None:
     """Refresh the package lists, if they are older than six hours."""
     node = Node(task)
-    if "fresh" not in node.read(sh(_LISTS_ARE_FRESH, label="age of the package lists")).lines:
+    if "fresh" not in node.read(sh(_LISTS_ARE_FRESH, str(_FRESH_MINUTES), label="age of the package lists")).lines:
         refresh = get_package_manager(node).refresh_command()
         node.change(refresh, description="refresh the package lists", idempotent=True)
 

@@ -15,7 +15,7 @@ from nornir_stack import Node, read_script, sh
 from nornir_stack.tasks.networking.backends.base import REJECTING, FileContent, ForeignConfig
 from nornir_stack.tasks.networking.backends.interfaces_devices import DEVICE_OPTION, format_stanzas, kept_options
 from nornir_stack.tasks.networking.planning.link_order import heir, is_outside
-from nornir_stack.tasks.networking.planning.validation import is_gateway_reachable
+from nornir_stack.tasks.networking.planning.settings_problems import is_gateway_reachable
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from nornir_stack.value_parsers import AnyAddress

@@ -4,7 +4,7 @@ from dataclasses import replace
 from ipaddress import IPv4Interface
 
 from nornir_stack.tasks.networking.link_settings import Link, Route, Rule
-from nornir_stack.tasks.networking.planning.validation import OVS_KINDS
+from nornir_stack.tasks.networking.planning.settings_problems import OVS_KINDS
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from nornir_stack.value_parsers import AnyAddress

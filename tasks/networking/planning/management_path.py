@@ -6,7 +6,7 @@ cases: a device that is deleted for good, files that are missing at the next boo
 
 from collections.abc import Collection, Iterator
 
-from nornir_stack.tasks.networking.backends.registry import active_backends, running_backends
+from nornir_stack.tasks.networking.backends.choose_backend import active_backends, running_backends
 from nornir_stack.tasks.networking.planning.link_order import heir, master_of, with_implicit_links
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.applied_state import AppliedState

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator
 from ipaddress import ip_address
 
 from nornir_stack.tasks.networking.planning.link_order import heir, master_of
-from nornir_stack.tasks.networking.planning.validation import is_gateway_reachable
+from nornir_stack.tasks.networking.planning.settings_problems import is_gateway_reachable
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.applied_state import AppliedState
 from nornir_stack.tasks.networking.state.observe import NetworkState, RouteState

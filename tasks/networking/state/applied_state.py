@@ -9,7 +9,7 @@ from pydantic import TypeAdapter
 from nornir_stack import RefusedError
 from nornir_stack.stored_formats import StoredFormat
 from nornir_stack.tasks.networking.link_settings import Route
-from nornir_stack.tasks.networking.planning.diff import format_rule, has_route
+from nornir_stack.tasks.networking.planning.drift import format_rule, has_route
 from nornir_stack.tasks.networking.planning.link_order import ip_route, ip_rule, ip_version, kernel_devices, link_of_route
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import NetworkState

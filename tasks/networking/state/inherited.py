@@ -10,10 +10,10 @@ from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
 from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING, Backend, FileContent
-from nornir_stack.tasks.networking.backends.registry import active_backends
+from nornir_stack.tasks.networking.backends.choose_backend import active_backends
 from nornir_stack.tasks.networking.link_settings import Link, Route, Rule
 from nornir_stack.tasks.networking.planning.link_order import heir, ip_version, is_outside, master_of, routes_of, rules_of
-from nornir_stack.tasks.networking.planning.validation import is_gateway_reachable
+from nornir_stack.tasks.networking.planning.settings_problems import is_gateway_reachable
 from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.applied_state import AppliedState
 from nornir_stack.tasks.networking.state.observe import NetworkState, RouteState

@@ -13,8 +13,8 @@ from nornir.core.task import Task
 from nornir_stack import Node, Result, join_words, read_script, sh
 from nornir_stack.remote_files.ini import get_value
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get
-from nornir_stack.tasks.openstack.security.permissions import DASHBOARD_SETTINGS, read_permissions, wanted_permissions
-from nornir_stack.tasks.openstack.services.service import Service
+from nornir_stack.tasks.openstack.security.file_permissions import DASHBOARD_SETTINGS, read_permissions, wanted_permissions
+from nornir_stack.tasks.openstack.services.service_definition import Service
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 from nornir_stack.tasks.system.door import Finding
 

@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settin
 from nornir_stack.tasks.openstack.existing.network_driver import ml2_driver, require_same_driver
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.openstack.neutron.ovn_sync import forget_old_databases
-from nornir_stack.tasks.openstack.nova.nodes.identity import restore_identity
+from nornir_stack.tasks.openstack.nova.nodes.node_uuid import restore_identity
 from nornir_stack.tasks.openstack.services.neutron import ML2_CONF
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, NETWORK, get_topology
 from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import reboot_failed_instances

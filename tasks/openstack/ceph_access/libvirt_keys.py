@@ -6,7 +6,7 @@ from xml.etree import ElementTree as ET
 from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Secret, has_file, observe, read_script, sh, succeeds
-from nornir_stack.tasks.openstack.ceph.users import current_user, libvirt_secret
+from nornir_stack.tasks.openstack.ceph.user_names import current_user, libvirt_secret
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 

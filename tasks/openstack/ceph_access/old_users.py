@@ -10,14 +10,20 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Run, Secret, Selector, bind, chain, hosts, join_words
 from nornir_stack.tasks.ceph.door import ceph_keyring_path, ceph_service_keys, connected_ceph_users, revoke_ceph_users
-from nornir_stack.tasks.openstack.ceph.users import LIBVIRT_SERVICES, SERVICES_IN_CEPH, current_user, libvirt_secret, service_of
-from nornir_stack.tasks.openstack.ceph_access.attachments import move_attachments
+from nornir_stack.tasks.openstack.ceph.user_names import (
+    LIBVIRT_SERVICES,
+    SERVICES_IN_CEPH,
+    current_user,
+    libvirt_secret,
+    service_of,
+)
 from nornir_stack.tasks.openstack.ceph_access.libvirt_keys import (
     add_libvirt_keys,
     bound_instances,
     redefine_instances,
     remove_libvirt_keys,
 )
+from nornir_stack.tasks.openstack.ceph_access.move_attachments import move_attachments
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, get_topology
 
 _CONCERNED = CLOUD_CEPH | CONTROLLER | COMPUTE

@@ -25,7 +25,12 @@ from nornir_stack import (
 )
 from nornir_stack.remote_files.ini import get_values, syntax_problems
 from nornir_stack.settings import raw_settings
-from nornir_stack.tasks.openstack.config.declared import declared_options, require_as_declared, with_declared, with_options
+from nornir_stack.tasks.openstack.config.operator_options import (
+    declared_options,
+    require_as_declared,
+    with_declared,
+    with_options,
+)
 from nornir_stack.tasks.openstack.config.settings import ConfigSettings, Sections
 from nornir_stack.tasks.openstack.config.values import format_values
 from nornir_stack.tasks.openstack.services.registry import RunningUnit, all_units, dialect_of, units_reading, units_to_restart

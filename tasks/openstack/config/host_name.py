@@ -6,7 +6,7 @@ from nornir_stack.tasks.openstack.services.cinder import CINDER_CONF
 from nornir_stack.tasks.openstack.services.common_options import merge_sections
 from nornir_stack.tasks.openstack.services.neutron import NEUTRON_CONF
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
-from nornir_stack.tasks.openstack.services.service import Files
+from nornir_stack.tasks.openstack.services.service_definition import Files
 
 
 def with_host_name(node: Node, configuration: Files) -> Files:

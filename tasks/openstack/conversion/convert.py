@@ -21,7 +21,7 @@ from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.proxies.access_files import write_access_files
 from nornir_stack.tasks.openstack.proxies.haproxy import api_proxy
-from nornir_stack.tasks.openstack.security.certificates import trust_authority
+from nornir_stack.tasks.openstack.security.install_certificates import trust_authority
 from nornir_stack.tasks.openstack.swift.s3 import deploy_s3
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 

@@ -5,7 +5,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, Run, Selector
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
-from nornir_stack.tasks.openstack.security.certificates import PROXY_CERTIFICATE
+from nornir_stack.tasks.openstack.security.install_certificates import PROXY_CERTIFICATE
 from nornir_stack.tasks.openstack.services import glance
 from nornir_stack.tasks.openstack.topology import CONTROLLER, Topology, get_topology
 

@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_BALANC
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.declared.nova_settings import Instance, InstanceSettings, NovaSettings
 from nornir_stack.tasks.openstack.hosts.systems import OPENSTACK_HOSTS
-from nornir_stack.tasks.openstack.services.service import Clients, Port
+from nornir_stack.tasks.openstack.services.service_definition import Clients, Port
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE, SWIFT
 from nornir_stack.tasks.openstack.services.topology_values import (
     CACHE_PROXY_PORT,

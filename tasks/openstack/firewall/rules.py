@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from nornir_stack.tasks.networking.door import format_nft_chain, format_nft_names, format_nft_set, format_nft_tables
 from nornir_stack.tasks.openstack.firewall.ports import PUBLIC_PORTS, Address, HostPorts
-from nornir_stack.tasks.openstack.services.service import Port
+from nornir_stack.tasks.openstack.services.service_definition import Port
 from nornir_stack.value_parsers import IPV4, IPV6
 
 TABLE = "nornir_stack_ports"

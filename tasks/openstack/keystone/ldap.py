@@ -30,13 +30,13 @@ from nornir_stack import (
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.declared import with_declared, with_options
+from nornir_stack.tasks.openstack.config.operator_options import with_declared, with_options
 from nornir_stack.tasks.openstack.config.settings import Sections
 from nornir_stack.tasks.openstack.config.values import interpolate
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
-from nornir_stack.tasks.openstack.keystone.directory import find_authority, require_directory
 from nornir_stack.tasks.openstack.keystone.login_form import ask_for_domain
 from nornir_stack.tasks.openstack.keystone.settings import LDAP_CACHE_SECONDS, KeystoneSettings, LdapDomain, TestUser
+from nornir_stack.tasks.openstack.keystone.try_directory import find_authority, require_directory
 from nornir_stack.tasks.openstack.services.keystone import KEYSTONE_CONF
 from nornir_stack.tasks.openstack.settings import Value
 from nornir_stack.tasks.openstack.topology import CONTROLLER

@@ -10,7 +10,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, OpenStackClient
 from nornir_stack.tasks.openstack.api.lookups import find_project, read_cloud
 from nornir_stack.tasks.openstack.keystone.register import can_log_in, set_password
-from nornir_stack.tasks.openstack.services.accounts import (
+from nornir_stack.tasks.openstack.services.account_names import (
     DELEGATE,
     DELEGATE_ROLE,
     NODE_PREFIX,

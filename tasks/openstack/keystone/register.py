@@ -13,7 +13,7 @@ lazy from keystoneauth1.identity.v3 import Password
 from nornir_stack import ConnectError, ConnectReason, Node, OpenStackClient, RefusedError, Result, join_words
 from nornir_stack.tasks.openstack.api.lookups import find_project, read_cloud
 from nornir_stack.tasks.openstack.keystone.endpoint_check import INTERFACES
-from nornir_stack.tasks.openstack.services.accounts import SERVICE_PROJECT
+from nornir_stack.tasks.openstack.services.account_names import SERVICE_PROJECT
 from nornir_stack.tasks.openstack.services.swift import RESELLER_ROLE, SWIFT
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 

@@ -25,7 +25,7 @@ from nornir_stack import (
     write_own_file,
 )
 from nornir_stack.tasks.galera.door import create_owned_databases, quote_identifier
-from nornir_stack.tasks.openstack.services.service import Database, Service
+from nornir_stack.tasks.openstack.services.service_definition import Database, Service
 from nornir_stack.tasks.openstack.services.topology_values import DATABASE_AUTHORITY, database_user
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 

@@ -13,8 +13,8 @@ from nornir_stack.tasks import system
 from nornir_stack.tasks.networking.door import open_vswitch
 from nornir_stack.tasks.openstack.api.lookups import read_cloud
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.defaults import with_defaults
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
+from nornir_stack.tasks.openstack.config.operator_options import with_defaults
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.existing.network_driver import agent_driver_blockers, require_node_driver

@@ -7,7 +7,7 @@ from nornir.core.task import Task
 from nornir_stack import Node, RefusedError, Result, find_text, has_file, parses_arguments, settings_of, succeeds
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.declared import require_as_declared, with_declared_text
+from nornir_stack.tasks.openstack.config.operator_options import require_as_declared, with_declared_text
 from nornir_stack.tasks.openstack.existing.network_driver import require_node_driver
 from nornir_stack.tasks.openstack.neutron.ovn import read_external_ids, set_external_ids
 from nornir_stack.tasks.openstack.services.neutron import AGENT_FILES, OVS_AGENT

@@ -8,7 +8,7 @@ from nornir_stack import Node, RefusedError, Result, find_text
 from nornir_stack.remote_files.ini import get_values
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.declared import require_as_declared, with_declared_text
+from nornir_stack.tasks.openstack.config.operator_options import require_as_declared, with_declared_text
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver

@@ -26,7 +26,7 @@ from nornir_stack.tasks.openstack.services.neutron import (
     ovn_probe_option,
     ovn_remote,
 )
-from nornir_stack.tasks.openstack.services.service import Section
+from nornir_stack.tasks.openstack.services.service_definition import Section
 from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK, address_of, cloud_password, get_topology
 from nornir_stack.text import format_diff, parse_pairs
 

@@ -13,7 +13,7 @@ from nornir_stack.tasks import system
 from nornir_stack.tasks.networking.door import open_vswitch, ovs_bridge
 from nornir_stack.tasks.openstack.api.lookups import find_provider_network
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.declared import require_as_declared
+from nornir_stack.tasks.openstack.config.operator_options import require_as_declared
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, ProviderNetwork
 from nornir_stack.tasks.openstack.existing.network_driver import require_node_driver

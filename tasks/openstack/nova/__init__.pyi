@@ -13,8 +13,8 @@ from .manage_nodes import drain_node as drain_node
 from .manage_nodes import evacuate_node as evacuate_node
 from .manage_nodes import remove_node as remove_node
 from .manage_nodes import replace_node as replace_node
-from .nodes.migrate import disable_node as disable_node
-from .nodes.migrate import enable_node as enable_node
+from .nodes.move_instances import disable_node as disable_node
+from .nodes.move_instances import enable_node as enable_node
 from .nodes.node_status import node_status as node_status
 from .settings import InstanceSettings as InstanceSettings
 from .settings import NovaSettings as NovaSettings

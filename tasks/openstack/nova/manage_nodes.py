@@ -15,20 +15,7 @@ from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_st
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.nodes.deregister import COMPUTE_UNITS, deregister_node, stop_compute_services
-from nornir_stack.tasks.openstack.nova.nodes.identity import describe_stranded, restore_identity, was_reinstalled
-from nornir_stack.tasks.openstack.nova.nodes.migrate import (
-    clear_forced_down,
-    disable_node,
-    enable_node,
-    evacuate_instances,
-    migrate_instances,
-    probe_ssh,
-    undo_disable,
-)
-from nornir_stack.tasks.openstack.nova.nodes.migration_access import migration_access
-from nornir_stack.tasks.openstack.nova.nodes.migration_check import probe_migration
-from nornir_stack.tasks.openstack.nova.nodes.node_accounts import give_accounts, revoke_accounts
-from nornir_stack.tasks.openstack.nova.nodes.node_rules import (
+from nornir_stack.tasks.openstack.nova.nodes.drain_evacuate_blockers import (
     EvacuationApproval,
     controller_probe_blockers,
     describe_migrations,
@@ -45,9 +32,22 @@ from nornir_stack.tasks.openstack.nova.nodes.node_rules import (
     select_instances,
     unknown_node_blockers,
 )
+from nornir_stack.tasks.openstack.nova.nodes.migration_access import migration_access
+from nornir_stack.tasks.openstack.nova.nodes.move_instances import (
+    clear_forced_down,
+    disable_node,
+    enable_node,
+    evacuate_instances,
+    migrate_instances,
+    probe_ssh,
+    undo_disable,
+)
+from nornir_stack.tasks.openstack.nova.nodes.node_accounts import give_accounts, revoke_accounts
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, join_names, list_compute_nodes
-from nornir_stack.tasks.openstack.security.certificates import trust_authority
-from nornir_stack.tasks.openstack.security.permissions import protect_files
+from nornir_stack.tasks.openstack.nova.nodes.node_uuid import describe_stranded, restore_identity, was_reinstalled
+from nornir_stack.tasks.openstack.nova.nodes.probe_connections import probe_migration
+from nornir_stack.tasks.openstack.security.file_permissions import protect_files
+from nornir_stack.tasks.openstack.security.install_certificates import trust_authority
 from nornir_stack.tasks.openstack.security.secret_record import check_secret
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, COMPUTE, CONTROLLER, NETWORK, get_topology

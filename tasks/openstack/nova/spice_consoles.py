@@ -24,7 +24,7 @@ from nornir_stack.tasks import system
 from nornir_stack.tasks.keys.door import SECRET_RECORD
 from nornir_stack.tasks.openstack.api.http_probe import BaseUrl, http_get, parse_base_url, parse_path
 from nornir_stack.tasks.openstack.config.apply import apply_files
-from nornir_stack.tasks.openstack.config.declared import with_declared
+from nornir_stack.tasks.openstack.config.operator_options import with_declared
 from nornir_stack.tasks.openstack.existing.shape import require_virtual_ips
 from nornir_stack.tasks.openstack.nova.console.console_check import (
     NOVA_CONF,

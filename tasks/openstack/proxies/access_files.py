@@ -7,7 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, NornirStackError
 from nornir_stack.tasks.keys.door import choose_authority_text
-from nornir_stack.tasks.openstack.security.certificates import cloud_authority
+from nornir_stack.tasks.openstack.security.install_certificates import cloud_authority
 from nornir_stack.tasks.openstack.topology import Topology, get_topology
 
 _HEADER = "# Written by nornir_stack (openstack.deploy). Copy it for each user, and change the user and the project there.\n"

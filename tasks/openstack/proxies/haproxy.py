@@ -18,9 +18,9 @@ from nornir_stack import Node, read_script, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.loadbalancer.door import CLOUD_PROXY_PORT, VIRTUAL_IP_UNITS, check_haproxy_config
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
-from nornir_stack.tasks.openstack.proxies.cache import CLEAR_TEXT_CLIENTS, write_clear_text_clients
-from nornir_stack.tasks.openstack.proxies.queues import queue_values, write_queue_files
-from nornir_stack.tasks.openstack.security.certificates import PROXY_CERTIFICATE, write_service_certificate
+from nornir_stack.tasks.openstack.proxies.memcached_tls import CLEAR_TEXT_CLIENTS, write_clear_text_clients
+from nornir_stack.tasks.openstack.proxies.request_limits import queue_values, write_queue_files
+from nornir_stack.tasks.openstack.security.install_certificates import PROXY_CERTIFICATE, write_service_certificate
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.nova import METADATA_PORT
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE

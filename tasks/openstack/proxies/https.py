@@ -23,7 +23,7 @@ from nornir_stack.tasks.openstack.horizon.deploy import block_default_site
 from nornir_stack.tasks.openstack.keystone.catalog import Catalog, catalog, endpoint
 from nornir_stack.tasks.openstack.keystone.register import service_entries
 from nornir_stack.tasks.openstack.proxies.haproxy import SWIFT_GATEWAY_PORT
-from nornir_stack.tasks.openstack.security.certificates import cloud_authority
+from nornir_stack.tasks.openstack.security.install_certificates import cloud_authority
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.services.topology_values import CONSOLE_PATH, CONSOLE_PORT, PROXIED_HTTPS_PORT

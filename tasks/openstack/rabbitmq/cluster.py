@@ -20,7 +20,7 @@ from nornir_stack import (
 )
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.hosts.restart_in_turn import MemberUnit, start_member
-from nornir_stack.tasks.openstack.security.certificates import (
+from nornir_stack.tasks.openstack.security.install_certificates import (
     ERLANG_AUTHORITY,
     ERLANG_CERTIFICATE,
     RABBITMQ_CERTIFICATE,

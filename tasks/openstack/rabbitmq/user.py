@@ -11,7 +11,13 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Secret, command, sh
 from nornir_stack.tasks.openstack.rabbitmq.permissions import ALL, Permissions, node_bindings, node_permissions
-from nornir_stack.tasks.openstack.services.accounts import MESSAGES_USER, NODE_PREFIX, PRIVATE_VHOST, SHARED_VHOST, node_account
+from nornir_stack.tasks.openstack.services.account_names import (
+    MESSAGES_USER,
+    NODE_PREFIX,
+    PRIVATE_VHOST,
+    SHARED_VHOST,
+    node_account,
+)
 from nornir_stack.tasks.openstack.topology import LIMITED_NODES, get_topology
 
 _CONTROL = ("rabbitmqctl", "--quiet")

@@ -9,7 +9,7 @@ import json
 from nornir.core.task import Task
 
 from nornir_stack import Node, write_own_file
-from nornir_stack.tasks.openstack.services.accounts import DELEGATE_ROLE, NODE_ROLE
+from nornir_stack.tasks.openstack.services.account_names import DELEGATE_ROLE, NODE_ROLE
 from nornir_stack.tasks.openstack.topology import local_topology
 
 _NODE = f"role:{NODE_ROLE}"

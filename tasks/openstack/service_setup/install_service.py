@@ -5,9 +5,8 @@ from nornir.core.task import Task
 from nornir_stack import Node, UsageError, read_text, write_own_file
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.declared import with_declared, with_options
-from nornir_stack.tasks.openstack.config.defaults import with_defaults
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
+from nornir_stack.tasks.openstack.config.operator_options import with_declared, with_defaults, with_options
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.mariadb.databases import migrate
@@ -19,7 +18,7 @@ from nornir_stack.tasks.openstack.security.node_policies import write_policy
 from nornir_stack.tasks.openstack.service_setup.first_start import PREPARE
 from nornir_stack.tasks.openstack.service_setup.standby import follow_virtual_ip
 from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.openstack.services.service import Service
+from nornir_stack.tasks.openstack.services.service_definition import Service
 from nornir_stack.tasks.openstack.topology import Topology, local_topology
 from nornir_stack.tasks.system.door import one_uptime_check
 from nornir_stack.text import did_you_mean

@@ -1,6 +1,6 @@
 """Aodh: alarms on measured values. The library does not install Aodh."""
 
-from nornir_stack.tasks.openstack.services.service import RestartRule, Service
+from nornir_stack.tasks.openstack.services.service_definition import RestartRule, Service
 
 AODH = Service(
     name="aodh",

@@ -1,7 +1,7 @@
 """Ceilometer: measures what instances use, and sends the values to Gnocchi. It has no API and no database."""
 
 from nornir_stack.tasks.openstack.services.common_options import AUTHORITY, keystone_login, messaging, workers
-from nornir_stack.tasks.openstack.services.service import Files, RestartRule, Service
+from nornir_stack.tasks.openstack.services.service_definition import Files, RestartRule, Service
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 CEILOMETER_CONF = "/etc/ceilometer/ceilometer.conf"

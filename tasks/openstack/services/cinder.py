@@ -11,7 +11,7 @@ from nornir_stack.tasks.openstack.services.common_options import (
     merge_sections,
     messaging,
 )
-from nornir_stack.tasks.openstack.services.service import (
+from nornir_stack.tasks.openstack.services.service_definition import (
     CatalogEntry,
     Database,
     Files,

@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from nornir_stack.tasks.openstack.services.accounts import DELEGATE, NODE_PROJECT, SERVICE_PROJECT
-from nornir_stack.tasks.openstack.services.service import CatalogEntry, Section
+from nornir_stack.tasks.openstack.services.account_names import DELEGATE, NODE_PROJECT, SERVICE_PROJECT
+from nornir_stack.tasks.openstack.services.service_definition import CatalogEntry, Section
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 from nornir_stack.tasks.openstack.settings import Value
 

@@ -13,7 +13,7 @@ from nornir_stack.tasks.openstack.services.common_options import (
     notifications,
     workers,
 )
-from nornir_stack.tasks.openstack.services.service import (
+from nornir_stack.tasks.openstack.services.service_definition import (
     CatalogEntry,
     Database,
     Files,

@@ -1,7 +1,14 @@
 """Gnocchi: measured values over time."""
 
 from nornir_stack.tasks.openstack.services.common_options import authtoken, workers
-from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
+from nornir_stack.tasks.openstack.services.service_definition import (
+    CatalogEntry,
+    Database,
+    Files,
+    MigrationCommand,
+    RestartRule,
+    Service,
+)
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 _API = CatalogEntry("metric", "https://{}:8041")

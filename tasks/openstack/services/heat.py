@@ -1,6 +1,6 @@
 """Heat: orchestration. The library does not install Heat."""
 
-from nornir_stack.tasks.openstack.services.service import Purge, PurgeCommand, RestartRule, Service
+from nornir_stack.tasks.openstack.services.service_definition import Purge, PurgeCommand, RestartRule, Service
 
 _UNITS = ("heat-api", "heat-api-cfn", "heat-engine")
 

@@ -5,7 +5,14 @@ table of UUID tokens).
 """
 
 from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, CACHE_RETRY_SECONDS
-from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
+from nornir_stack.tasks.openstack.services.service_definition import (
+    CatalogEntry,
+    Database,
+    Files,
+    MigrationCommand,
+    RestartRule,
+    Service,
+)
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 KEYSTONE_CONF = "/etc/keystone/keystone.conf"

@@ -5,7 +5,7 @@ Neutron needs no purge: it deletes rows immediately.
 
 from collections.abc import Sequence
 
-from nornir_stack.tasks.openstack.services.accounts import DELEGATE
+from nornir_stack.tasks.openstack.services.account_names import DELEGATE
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,
     BEHIND_PROXY,
@@ -17,7 +17,7 @@ from nornir_stack.tasks.openstack.services.common_options import (
     notifications,
     workers,
 )
-from nornir_stack.tasks.openstack.services.service import (
+from nornir_stack.tasks.openstack.services.service_definition import (
     CatalogEntry,
     Database,
     Files,

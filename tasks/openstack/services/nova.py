@@ -2,7 +2,7 @@
 
 from nornir_stack.tasks.ceph.door import CEPH_CONF, CEPH_FULL_RATIO
 from nornir_stack.tasks.openstack.ceph import pools
-from nornir_stack.tasks.openstack.services.accounts import DELEGATE
+from nornir_stack.tasks.openstack.services.account_names import DELEGATE
 from nornir_stack.tasks.openstack.services.common_options import (
     AUTHORITY,
     BEHIND_PROXY,
@@ -14,7 +14,7 @@ from nornir_stack.tasks.openstack.services.common_options import (
     notifications,
     workers,
 )
-from nornir_stack.tasks.openstack.services.service import (
+from nornir_stack.tasks.openstack.services.service_definition import (
     CatalogEntry,
     Database,
     Files,

@@ -6,7 +6,7 @@ instance (amphora) for them.
 
 from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, authtoken, keystone_login, messaging, workers
 from nornir_stack.tasks.openstack.services.neutron import ovn_connections
-from nornir_stack.tasks.openstack.services.service import (
+from nornir_stack.tasks.openstack.services.service_definition import (
     CatalogEntry,
     Database,
     Files,

@@ -3,7 +3,7 @@
 Units of Kilo are those of RDO's openstack-*.service files.
 """
 
-from nornir_stack.tasks.openstack.services.service import RestartRule
+from nornir_stack.tasks.openstack.services.service_definition import RestartRule
 
 OVS_PLUGIN_INI = "/etc/neutron/plugins/openvswitch/ovs_neutron_plugin.ini"
 # These rules add to those of the services. A unit that does not run on a host is ignored.

@@ -1,7 +1,14 @@
 """Placement: which compute node has which free resources."""
 
 from nornir_stack.tasks.openstack.services.common_options import BEHIND_PROXY, authtoken
-from nornir_stack.tasks.openstack.services.service import CatalogEntry, Database, Files, MigrationCommand, RestartRule, Service
+from nornir_stack.tasks.openstack.services.service_definition import (
+    CatalogEntry,
+    Database,
+    Files,
+    MigrationCommand,
+    RestartRule,
+    Service,
+)
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 _API = CatalogEntry("placement", "https://{}:8778")

@@ -22,7 +22,7 @@ from nornir_stack.tasks.openstack.services.neutron import NEUTRON
 from nornir_stack.tasks.openstack.services.nova import NOVA
 from nornir_stack.tasks.openstack.services.octavia import OCTAVIA
 from nornir_stack.tasks.openstack.services.placement import PLACEMENT
-from nornir_stack.tasks.openstack.services.service import RestartRule
+from nornir_stack.tasks.openstack.services.service_definition import RestartRule
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 
 type Family = Literal["debian", "redhat"]

@@ -1,6 +1,6 @@
 """Swift: object storage, on storage nodes. The task `storage_node` installs it."""
 
-from nornir_stack.tasks.openstack.services.service import CatalogEntry, Port, RestartRule, Service
+from nornir_stack.tasks.openstack.services.service_definition import CatalogEntry, Port, RestartRule, Service
 from nornir_stack.tasks.openstack.services.topology_values import TopologyValues
 
 # Clients of S3 sign the path of each request. So Apache must not change the path, and Swift has its own port.

@@ -6,7 +6,7 @@ from typing import Literal
 
 from nornir_stack import Secret
 from nornir_stack.tasks.keys.door import derive_from_secret, derive_lasting
-from nornir_stack.tasks.openstack.services.accounts import MESSAGES_USER, PRIVATE_VHOST
+from nornir_stack.tasks.openstack.services.account_names import MESSAGES_USER, PRIVATE_VHOST
 from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate
 
 MEMCACHED_PORT, RABBITMQ_TLS_PORT = 11211, 5671

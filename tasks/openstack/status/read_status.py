@@ -16,6 +16,14 @@ from nornir_stack.tasks.openstack.installation.public_address import (
 )
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.status.apis import ApiAnswer, ask_apis
+from nornir_stack.tasks.openstack.status.broken_services import (
+    choose_repair,
+    describe_broken_services,
+    describe_young_services,
+    host_services,
+    list_down_parts,
+    list_lacking_services,
+)
 from nornir_stack.tasks.openstack.status.broken_units import BrokenUnits
 from nornir_stack.tasks.openstack.status.redundancy import (
     DATABASE,
@@ -26,15 +34,7 @@ from nornir_stack.tasks.openstack.status.redundancy import (
     list_parts,
     redundancy_problems,
 )
-from nornir_stack.tasks.openstack.status.services import (
-    choose_repair,
-    describe_broken_services,
-    describe_young_services,
-    host_services,
-    list_down_parts,
-    list_lacking_services,
-)
-from nornir_stack.tasks.openstack.status.verdict import Part, describe_cloud, format_parts
+from nornir_stack.tasks.openstack.status.status_headline import Part, describe_cloud, format_parts
 from nornir_stack.tasks.openstack.topology import COMPUTE, get_topology
 from nornir_stack.text import advised_chain, shorten_list
 

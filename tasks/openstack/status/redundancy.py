@@ -22,7 +22,7 @@ from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.neutron import L3_AGENT, OVN_CONTROLLER
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
-from nornir_stack.tasks.openstack.status.verdict import Part, part_problems
+from nornir_stack.tasks.openstack.status.status_headline import Part, part_problems
 from nornir_stack.tasks.openstack.swift.replication import is_replicated
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, ring_status
 from nornir_stack.tasks.openstack.topology import (

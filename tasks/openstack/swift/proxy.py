@@ -11,7 +11,7 @@ from nornir_stack import Node, RefusedError, Result, Secret, observe, read_scrip
 from nornir_stack.remote_files.ini import syntax_problems
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.api.http_probe import probe_service
-from nornir_stack.tasks.openstack.config.declared import require_as_declared, with_declared_text
+from nornir_stack.tasks.openstack.config.operator_options import require_as_declared, with_declared_text
 from nornir_stack.tasks.openstack.keystone.endpoint_paths import probe_url
 from nornir_stack.tasks.openstack.settings import SwiftSettings
 from nornir_stack.tasks.openstack.swift import proxy_config

@@ -8,10 +8,10 @@ from nornir_stack import Node, RefusedError, Result, find_text, observe, read_sc
 from nornir_stack.remote_files.ini import parse_ini
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.defaults import with_defaults
+from nornir_stack.tasks.openstack.config.operator_options import with_defaults
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
-from nornir_stack.tasks.openstack.services.service import Files
+from nornir_stack.tasks.openstack.services.service_definition import Files
 from nornir_stack.tasks.openstack.services.swift import SWIFT
 from nornir_stack.tasks.openstack.settings import SwiftSettings, Value
 from nornir_stack.tasks.openstack.swift import proxy_config

@@ -7,8 +7,8 @@ from nornir.core.task import Task
 
 from nornir_stack import Check, settings_of
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
-from nornir_stack.tasks.openstack.security.certificates import FOLDER as HTTPS_FOLDER
-from nornir_stack.tasks.openstack.security.certificates import QEMU_FOLDER
+from nornir_stack.tasks.openstack.security.install_certificates import FOLDER as HTTPS_FOLDER
+from nornir_stack.tasks.openstack.security.install_certificates import QEMU_FOLDER
 from nornir_stack.tasks.openstack.services.neutron import OVN_FOLDER
 from nornir_stack.tasks.openstack.services.octavia import CERTIFICATES as OCTAVIA_FOLDER
 from nornir_stack.tasks.openstack.services.registry import SERVICES

@@ -10,7 +10,7 @@ from nornir_stack import MySqlClient, Node, RefusedError, Result, Run, Survey, U
 from nornir_stack.tasks.galera.door import quote_identifier
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
 from nornir_stack.tasks.openstack.services.registry import SERVICES
-from nornir_stack.tasks.openstack.services.service import Purge
+from nornir_stack.tasks.openstack.services.service_definition import Purge
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from nornir_stack.text import did_you_mean
 

@@ -14,11 +14,11 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ_UNIT
 from nornir_stack.tasks.openstack.status.apis import ApiAnswer, ask_apis
+from nornir_stack.tasks.openstack.status.broken_services import describe_broken_services, host_services, list_faults
 from nornir_stack.tasks.openstack.status.broken_units import Fault, thaw_unit
 from nornir_stack.tasks.openstack.status.expected_units import is_database, is_openstack
 from nornir_stack.tasks.openstack.status.read_status import ReadPause, describe_pauses
 from nornir_stack.tasks.openstack.status.redundancy import HostParts, host_parts, list_parts
-from nornir_stack.tasks.openstack.status.services import describe_broken_services, host_services, list_faults
 from nornir_stack.tasks.openstack.topology import CLOUD_CEPH, get_topology
 
 _ANSWER_SECONDS = 300.0  # the services connect again, and report

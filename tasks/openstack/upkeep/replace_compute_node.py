@@ -7,9 +7,9 @@ from nornir_stack import Check, Run, UsageError, bind, hosts
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.hosts.systems import read_system
 from nornir_stack.tasks.openstack.nova.manage_nodes import add_node
-from nornir_stack.tasks.openstack.nova.nodes.identity import describe_stranded, restore_identity, was_reinstalled
-from nornir_stack.tasks.openstack.nova.nodes.node_rules import enable_blockers, require_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.drain_evacuate_blockers import enable_blockers, require_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, join_names, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_uuid import describe_stranded, restore_identity, was_reinstalled
 from nornir_stack.tasks.openstack.status.redundancy import redundant_machines, require_machine
 from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import instance_problems, reboot_failed_instances
 

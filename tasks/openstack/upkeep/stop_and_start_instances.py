@@ -9,8 +9,8 @@ from nornir.core.task import Task
 from nornir_stack import Check, Node, OpenStackClient, RefusedError, Run, Survey, bind, join_words
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.nova.manage_nodes import drain_node
-from nornir_stack.tasks.openstack.nova.nodes.migrate import disable_node, enable_node
-from nornir_stack.tasks.openstack.nova.nodes.node_rules import drain_blockers, require_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.drain_evacuate_blockers import drain_blockers, require_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.move_instances import disable_node, enable_node
 from nornir_stack.tasks.openstack.nova.nodes.node_status import (
     ComputeNode,
     ComputeNodes,

@@ -10,7 +10,7 @@ from nornir.core.task import Task
 
 from nornir_stack import ApiError, Node, OpenStackClient, RefusedError, TempestClient
 from nornir_stack.tasks.openstack.nova.instances.instance_api import connect_to_project
-from nornir_stack.tasks.openstack.verification.configuration import PREFIX
+from nornir_stack.tasks.openstack.verification.tempest_conf import PREFIX
 
 _DELETE_SECONDS = 180.0
 _ROUTER_INTERFACE = "network:router_interface"

@@ -28,12 +28,11 @@ from nornir_stack import (
 from nornir_stack.tasks.keys.door import choose_authority_text
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, cloud_settings, skipped_cloud_blockers
 from nornir_stack.tasks.openstack.declared.nova_settings import GlanceImage, NovaSettings
-from nornir_stack.tasks.openstack.nova.nodes.node_rules import require_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.drain_evacuate_blockers import require_compute_nodes
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNodes, list_compute_nodes
-from nornir_stack.tasks.openstack.security.certificates import cloud_authority
+from nornir_stack.tasks.openstack.security.install_certificates import cloud_authority
 from nornir_stack.tasks.openstack.topology import has_library_certificate
-from nornir_stack.tasks.openstack.verification import configuration
-from nornir_stack.tasks.openstack.verification.configuration import NEEDED_ADDRESSES, PREFIX, usable_network
+from nornir_stack.tasks.openstack.verification import tempest_conf
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, read_features
 from nornir_stack.tasks.openstack.verification.leftovers import list_identities, remove_leftovers
 from nornir_stack.tasks.openstack.verification.suites import (
@@ -44,6 +43,7 @@ from nornir_stack.tasks.openstack.verification.suites import (
     select_tests,
     selection_remedy,
 )
+from nornir_stack.tasks.openstack.verification.tempest_conf import NEEDED_ADDRESSES, PREFIX, usable_network
 
 _MORE_MEMORY = 64  # MiB, of the flavor to which tests resize
 _UPLOADING_TESTS = re.compile(r"\.test_(minimum_basic|instances_with_cinder_volumes)\.")
@@ -180,17 +180,17 @@ def prepare_tempest(task: Task, *, features: CloudFeatures, image: str, user: st
     identities = cloud.read("projects and users", list_identities, ignore_pending=True)
     files = _authority_files(inventory)
     authority_file = str(tempest.folder / "ca.pem") if files else features.authority_file
-    sections = configuration.general_options(features, tempest.folder, authority_file)
+    sections = tempest_conf.general_options(features, tempest.folder, authority_file)
     if guest := features.guest:
         size = {**guest.size, "ram": guest.size["ram"] + _MORE_MEMORY}
         name = f"{PREFIX}-larger"
         other_flavor = cloud.change(f"create the flavor {name}", lambda c: c.compute.create_flavor(name=name, **size).id)
         other_image = cloud.change(f"copy the image {image}", partial(_copy_image, guest=guest)) if second_image else None
-        sections |= configuration.compute_options(
+        sections |= tempest_conf.compute_options(
             features, guest, other_image=other_image or guest.image, other_flavor=other_flavor or "", user=user
         )
-        sections |= configuration.scenario_options(cloud_settings(inventory, NovaSettings).images.get(image), guest)
-    tempest.configure({**files, "tempest.conf": configuration.format_options(sections)}, identities)
+        sections |= tempest_conf.scenario_options(cloud_settings(inventory, NovaSettings).images.get(image), guest)
+    tempest.configure({**files, "tempest.conf": tempest_conf.format_options(sections)}, identities)
 
 
 def _authority_files(inventory: Inventory) -> dict[str, str]:

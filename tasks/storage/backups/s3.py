@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from urllib.parse import quote
 
 from nornir_stack import Command, Node, Output, RefusedError, Secret, read_script, sh
-from nornir_stack.tasks.storage.backups.bucket import BackupBucket
+from nornir_stack.tasks.storage.backups.bucket_settings import BackupBucket
 
 _REQUEST = read_script("s3_request.sh")
 _TIMEOUT_SECONDS = 90.0

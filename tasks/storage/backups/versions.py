@@ -8,7 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, Run, bind, hosts
 from nornir_stack.tasks import system
-from nornir_stack.tasks.storage.backups.bucket import BackupBucket
+from nornir_stack.tasks.storage.backups.bucket_settings import BackupBucket
 from nornir_stack.tasks.storage.backups.s3 import Answer, parse_answer, read_answer, request
 from nornir_stack.tasks.storage.settings import DELETED_BACKUP_DAYS
 

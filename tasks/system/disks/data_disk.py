@@ -8,9 +8,16 @@ from nornir.core.task import Task
 
 from nornir_stack import Command, Node, RefusedError, Result, UsageError, observe, parses_arguments, read_script, sh
 from nornir_stack.tasks.system.disks import fstab
+from nornir_stack.tasks.system.disks.data_disk_plan import (
+    MAX_LABEL_LENGTH,
+    DesiredDisk,
+    DiskStep,
+    Filesystem,
+    fstab_entry,
+    plan_disk,
+)
 from nornir_stack.tasks.system.disks.keep_mounts import keep_mounts
-from nornir_stack.tasks.system.disks.plan import MAX_LABEL_LENGTH, DesiredDisk, DiskStep, Filesystem, fstab_entry, plan_disk
-from nornir_stack.tasks.system.disks.state import partition_path, read_disk
+from nornir_stack.tasks.system.disks.read_disk import partition_path, read_disk
 from nornir_stack.tasks.system.facts import get_family
 from nornir_stack.tasks.system.software.packages import packages
 

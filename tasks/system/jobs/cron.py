@@ -6,7 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, UsageError, continues_dry_run, sh
 from nornir_stack.tasks.system.jobs.job import HEADER, check_job
-from nornir_stack.tasks.system.people.accounts import refuse_missing, require_user
+from nornir_stack.tasks.system.people.read_accounts import refuse_missing, require_user
 
 _FIND_CRON = sh("grep -qsxE 'crond?' /proc/[0-9]*/comm", label="look for the process of cron")
 # The values are those of crontab(5).

@@ -5,7 +5,7 @@ import re
 from nornir.core.task import Task
 
 from nornir_stack import UsageError
-from nornir_stack.tasks.system.people.accounts import check_name
+from nornir_stack.tasks.system.people.read_accounts import check_name
 from nornir_stack.tasks.system.systemd.unit_files import require_no_secret
 
 HEADER = "# A job of nornir-stack. The next run replaces your changes."

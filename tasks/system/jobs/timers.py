@@ -6,7 +6,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run
 from nornir_stack.tasks.system.jobs.job import HEADER, check_job
-from nornir_stack.tasks.system.people.accounts import require_user
+from nornir_stack.tasks.system.people.read_accounts import require_user
 from nornir_stack.tasks.system.systemd.services import UnitState, read_unit
 from nornir_stack.tasks.system.systemd.unit_files import UNIT_FOLDER, load_unit, remove_unit, run_with_file
 from nornir_stack.text import parse_pairs

@@ -8,7 +8,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, sh
 from nornir_stack.tasks.keys.door import find_public_key
-from nornir_stack.tasks.system.people.accounts import find_planned_user
+from nornir_stack.tasks.system.people.read_accounts import find_planned_user
 
 _PROBE = read_script("authorized_keys_probe.sh")
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from nornir_stack import Node, RefusedError
-from nornir_stack.tasks.system.people.accounts import FORMER_USERS, Accounts, User
+from nornir_stack.tasks.system.people.read_accounts import FORMER_USERS, Accounts, User
 
 
 def retire(node: Node, old: User, accounts: Accounts) -> None:

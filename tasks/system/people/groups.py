@@ -3,8 +3,8 @@
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, continues_dry_run
-from nornir_stack.tasks.system.people.accounts import Accounts, Group, check_id, check_name, note_group, read_accounts
 from nornir_stack.tasks.system.people.former_users import choose_number
+from nornir_stack.tasks.system.people.read_accounts import Accounts, Group, check_id, check_name, note_group, read_accounts
 from nornir_stack.text import format_diff, join_words
 
 

@@ -5,7 +5,7 @@ import re
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, UsageError, continues_dry_run, read_script, sh
-from nornir_stack.tasks.system.people.accounts import refuse_missing
+from nornir_stack.tasks.system.people.read_accounts import refuse_missing
 from nornir_stack.text import parse_lists
 
 _CHECK = read_script("check_sudoers.sh")

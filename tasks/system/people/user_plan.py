@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from nornir_stack.tasks.system.people.accounts import Accounts, User
+from nornir_stack.tasks.system.people.read_accounts import Accounts, User
 from nornir_stack.tasks.system.settings import DEFAULT_SHELL
 from nornir_stack.text import format_diff
 

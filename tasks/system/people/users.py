@@ -8,7 +8,9 @@ from dataclasses import replace
 from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Secret, UsageError, checked_by_login, continues_dry_run
-from nornir_stack.tasks.system.people.accounts import (
+from nornir_stack.tasks.system.people.authorized_keys import authorized_keys, split_keys
+from nornir_stack.tasks.system.people.former_users import choose_number, close_home, retire
+from nornir_stack.tasks.system.people.read_accounts import (
     Accounts,
     Group,
     User,
@@ -19,8 +21,6 @@ from nornir_stack.tasks.system.people.accounts import (
     read_accounts,
     refuse_missing,
 )
-from nornir_stack.tasks.system.people.authorized_keys import authorized_keys, split_keys
-from nornir_stack.tasks.system.people.former_users import choose_number, close_home, retire
 from nornir_stack.tasks.system.people.user_plan import (
     NO_HOME,
     DesiredUser,

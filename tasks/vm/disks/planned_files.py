@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from nornir.core.inventory import Host, Inventory
 
 from nornir_stack import settings_of
-from nornir_stack.tasks.vm.guest.declared_sizes import sizes_of
+from nornir_stack.tasks.vm.guest.declared_disks import sizes_of
 from nornir_stack.tasks.vm.networks import vms_of
 from nornir_stack.tasks.vm.settings import FIRST_SPACE, HypervisorSettings
 

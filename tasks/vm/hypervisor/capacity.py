@@ -1,4 +1,4 @@
-"""The capacity of a hypervisor, and the sizes of VMs by role."""
+"""The capacity of a hypervisor, and the share of each VM."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

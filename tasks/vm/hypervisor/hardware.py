@@ -7,7 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, RefusedError, Result, Run, Selector, Survey, bind, observe, settings_of, sh
 from nornir_stack.tasks.system.door import product_notes
-from nornir_stack.tasks.vm.guest.declared_sizes import sizes_of
+from nornir_stack.tasks.vm.guest.declared_disks import sizes_of
 from nornir_stack.tasks.vm.hypervisor.capacity import Reservation, check_capacity
 from nornir_stack.tasks.vm.hypervisor.kvm import KvmState, describe_kvm_problem, read_kvm
 from nornir_stack.tasks.vm.networks import vms_of

@@ -22,9 +22,9 @@ from nornir_stack.tasks.vm.disks.volumes import refresh_pools
 from nornir_stack.tasks.vm.guest.ssh_check import ssh_check
 from nornir_stack.tasks.vm.libvirt_xml.domain import backing_chain, boot_files, disk_paths, host_key_of
 from nornir_stack.tasks.vm.lifecycle import DISK_LOCKS, check_not_paused, get_domain, read_domains
-from nornir_stack.tasks.vm.migration.copy import finish_import
 from nornir_stack.tasks.vm.migration.location import HostDomains, locate
 from nornir_stack.tasks.vm.migration.manifest import STAMP_FORMAT
+from nornir_stack.tasks.vm.migration.offline_copy import finish_import
 from nornir_stack.tasks.vm.migration.preflight import check_resources
 from nornir_stack.tasks.vm.migration.tls import (
     TEMPORARY_NAME,

@@ -9,7 +9,7 @@ lazy from libvirt import VIR_STORAGE_VOL_GET_PHYSICAL, virConnect
 
 from nornir_stack import LibvirtClient, Node, RefusedError, Result, read_script, settings_of, sh
 from nornir_stack.tasks.vm.disks.volumes import map_volumes
-from nornir_stack.tasks.vm.guest.declared_sizes import seed_pool, sizes_of
+from nornir_stack.tasks.vm.guest.declared_disks import seed_pool, sizes_of
 from nornir_stack.tasks.vm.guest.names_and_macs import volume_of
 from nornir_stack.tasks.vm.hypervisor import capacity
 from nornir_stack.tasks.vm.libvirt_xml.diff import parse_xml

@@ -18,7 +18,7 @@ from nornir.core.task import Task
 from nornir.plugins.runners import SerialRunner
 
 from nornir_stack.chains.chain import Chain
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.changes.run_state import RunState
 from nornir_stack.commands import CommandError
 from nornir_stack.connections.local import LocalTransport
@@ -419,7 +419,7 @@ def test_a_look_that_changes_is_refused(nr: Nornir) -> None:
 
 def test_timeout_gives_a_result_and_shuts_the_door(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
     """A host that exceeds the timeout is TIMED_OUT. Its thread can make no more changes, and other hosts keep their results."""
-    monkeypatch.setattr("nornir_stack.execution.threads._GRACE_PERIOD", 1.0)
+    monkeypatch.setattr("nornir_stack.execution.deadline_runner._GRACE_PERIOD", 1.0)
     release = threading.Event()
     outcome: list[str] = []
     ended = threading.Event()
@@ -935,7 +935,7 @@ def test_locks_are_given_back_after_a_cut(nr: Nornir, monkeypatch: pytest.Monkey
     ended: list[str] = []
     state = RunState()
     state.aborted.set()
-    monkeypatch.setattr("nornir_stack.execution.threads.interrupt_command", lambda host: ended.append(host.name))
+    monkeypatch.setattr("nornir_stack.execution.deadline_runner.interrupt_command", lambda host: ended.append(host.name))
     given = HostRunner(nr, state).map(["db1", "db2"], lambda host: threading.Event().wait(0.5) or host.name)
     assert (given, ended) == ({"db1": "db1", "db2": "db2"}, [])
 

@@ -100,7 +100,7 @@ def test_a_chain_asks_only_on_a_terminal(place: Path) -> None:
 # Like a signal just before the read, interrupt_main leaves the handler pending and does not end a system call.
 EARLY_SIGNAL = """
 import _thread, signal, sys, threading
-from nornir_stack.cli.run.questions import agrees
+from nornir_stack.cli.run.ask_operator import agrees
 signal.signal(signal.SIGINT, lambda *_: sys.exit(130))
 threading.Timer(0.5, _thread.interrupt_main).start()
 agrees("Continue?")

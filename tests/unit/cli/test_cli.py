@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.cli import registry as catalogue
+from nornir_stack.cli import find_tasks as catalogue
 from nornir_stack.cli.completion import complete_names
+from nornir_stack.cli.find_tasks import Entry
 from nornir_stack.cli.list_command import COMMON, GROUPS
 from nornir_stack.cli.main import main, report_error
-from nornir_stack.cli.registry import Entry
 from nornir_stack.inventory import load
 from nornir_stack.lab import Lab
 from nornir_stack.reports.report import Interrupted, Report

@@ -6,9 +6,9 @@ import pytest
 from argcomplete import CompletionFinder
 
 from nornir_stack.cli.completion import HOST_PARAMETERS
+from nornir_stack.cli.find_tasks import entries
 from nornir_stack.cli.options.parser import build
 from nornir_stack.cli.parameters import parameters
-from nornir_stack.cli.registry import entries
 from tests import ROOT
 
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from nornir_stack.importers.openstack import convert
 from nornir_stack.inventory import load
-from nornir_stack.tasks.openstack.nova.nodes.describe import CloudHost
+from nornir_stack.tasks.openstack.nova.nodes.list_cloud_hosts import CloudHost
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -19,11 +19,11 @@ from nornir_stack.cli.init.questions import TAKEN_NAMES
 from nornir_stack.cli.main import main
 from nornir_stack.importers.machine import Machine
 from nornir_stack.inventory import host_rows, load, networks_of
-from nornir_stack.tasks.networking.planning.validation import networking_problems
+from nornir_stack.tasks.networking.planning.settings_problems import networking_problems
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from nornir_stack.tasks.networking.uplink_settings import UplinkSettings, with_uplink_bridges
 from nornir_stack.tasks.openstack.installation.login_summary import outside_address
-from nornir_stack.tasks.vm.guest.declared_sizes import reserved_memory
+from nornir_stack.tasks.vm.guest.declared_disks import reserved_memory
 from tests import ROOT
 from tests.unit.shown_commands import join_continued_lines
 
@@ -93,7 +93,7 @@ def test_a_cloud_on_another_machine(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, options: list[str], direct: set[str]
 ) -> None:
     """The VMs are reached through that machine. So are instances, unless they have public addresses."""
-    monkeypatch.setattr("nornir_stack.connections.routes._own_address", lambda _: None)
+    monkeypatch.setattr("nornir_stack.connections.jump_hosts._own_address", lambda _: None)
     assert main(["init", str(tmp_path / "shop"), "--cloud", "--address", "198.51.100.7", *options]) == 0
     rows = {row.host: row.connection for row in host_rows(load(tmp_path / "shop/inventory"))}
     assert {name for name, how in rows.items() if how.startswith("ssh") and "through host1" not in how} == direct

@@ -15,7 +15,7 @@ from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import LinkState, NetworkState
 from nornir_stack.tasks.openstack.installation.machine_requirements import virtual_ip_blockers
 from nornir_stack.tasks.openstack.installation.preflight import growth_blockers
-from nornir_stack.tasks.openstack.security.certificates import permitted_names
+from nornir_stack.tasks.openstack.security.install_certificates import permitted_names
 from nornir_stack.tasks.openstack.swift.rings import get_layout, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.vm.deploy_uplinks import plan_isolation
@@ -48,7 +48,7 @@ def machines(monkeypatch: pytest.MonkeyPatch) -> dict[str, Machine]:
         return found[address]
 
     monkeypatch.setattr("nornir_stack.cli.init.questions.read_machine", read)
-    monkeypatch.setattr("nornir_stack.connections.routes._own_address", lambda _: None)
+    monkeypatch.setattr("nornir_stack.connections.jump_hosts._own_address", lambda _: None)
     monkeypatch.setattr("sys.stdin", io.StringIO())
     return found
 

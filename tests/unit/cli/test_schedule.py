@@ -11,9 +11,9 @@ import asyncssh
 import pytest
 
 from nornir_stack.cli import schedule
+from nornir_stack.cli.find_tasks import entries, find
 from nornir_stack.cli.main import main
 from nornir_stack.cli.options.parser import build
-from nornir_stack.cli.registry import entries, find
 from nornir_stack.cli.run.quiet import Outcome
 from nornir_stack.errors import UsageError
 from nornir_stack.inventory.schedule_settings import ScheduleData
@@ -21,7 +21,7 @@ from nornir_stack.notifications.problems import Problems
 from nornir_stack.reports.report import Report
 from nornir_stack.results.status import Status
 from nornir_stack.scheduler import requirements
-from nornir_stack.scheduler.jobs import JOBS, Job, Step, backup_place_problems, fitting_jobs
+from nornir_stack.scheduler.jobs_and_times import JOBS, Job, Step, backup_place_problems, fitting_jobs
 from nornir_stack.scheduler.systemd_and_cron import Schedule, crontab_files, plan_files, systemd_files
 from nornir_stack.tasks.maintenance.health.checks.units import FAILED_UNITS
 from nornir_stack.testing.ssh_server import USER, serving
@@ -371,7 +371,7 @@ def made_up_job(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
 
     def make(*steps: Step, timeout: int = 60) -> None:
         job = Job("status", "made up", steps, "daily", "@daily", 0, timeout)
-        monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", (job,))
+        monkeypatch.setattr("nornir_stack.scheduler.jobs_and_times.JOBS", (job,))
 
     return make
 
@@ -416,7 +416,7 @@ def test_a_job_ends_at_its_time_limit(
 ) -> None:
     """A task that hangs is aborted, and later steps do not start. The message says so."""
     monkeypatch.setattr(schedule, "_ABORT_SECONDS", 0.2)
-    monkeypatch.setattr("nornir_stack.execution.threads._GRACE_PERIOD", 0.2)
+    monkeypatch.setattr("nornir_stack.execution.deadline_runner._GRACE_PERIOD", 0.2)
     made_up_job(Step("run", FORM, (f"until={tmp_path}/never",)), Step("run", "tests.unit.made_up:broken"), timeout=1)
     assert main(["schedule", "run", "status"]) == 1
     (record,) = (tmp_path / "state").rglob("report.json")
@@ -485,7 +485,7 @@ def test_an_outage_has_a_message_at_its_beginning_and_at_its_end(
     (tmp_path / "backup").write_text("No answer from db1.")
     steps = {"status": status, "backup": Step("run", status.chain, (f"file={tmp_path / 'backup'}",))}
     jobs = tuple(Job(name, "", (step,), "daily", "@daily", 0, 60) for name, step in steps.items())
-    monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", jobs)
+    monkeypatch.setattr("nornir_stack.scheduler.jobs_and_times.JOBS", jobs)
 
     def message(job: str, text: str) -> str:
         state.write_text(text)
@@ -524,7 +524,7 @@ def test_a_lost_member_has_one_message(
         (tmp_path / name).write_text(text)
         step = Step(verb, "tests.unit.made_up:status", (f"file={tmp_path / name}",))
         jobs.append(Job(name, "", (step,), "daily", "@daily", 0, 60))
-    monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", tuple(jobs))
+    monkeypatch.setattr("nornir_stack.scheduler.jobs_and_times.JOBS", tuple(jobs))
     for job in ("other", "status", "other"):
         main(["schedule", "run", job])
     printed = capsys.readouterr().out
@@ -539,7 +539,7 @@ def test_an_outage_does_not_hide_its_cause(problem, monkeypatch, tmp_path, capsy
         (tmp_path / name).write_text(text)
         step = Step("check", "tests.unit.made_up:status", (f"file={tmp_path / name}",))
         jobs.append(Job(name, "", (step,), "daily", "@daily", 0, 60))
-    monkeypatch.setattr("nornir_stack.scheduler.jobs.JOBS", tuple(jobs))
+    monkeypatch.setattr("nornir_stack.scheduler.jobs_and_times.JOBS", tuple(jobs))
     for job in ("status", "health", "health"):
         main(["schedule", "run", job])
     assert capsys.readouterr().out.count(problem) == 1

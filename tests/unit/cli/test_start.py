@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.cli.registry import entries, summary
+from nornir_stack.cli.find_tasks import entries, summary
 from nornir_stack.inventory import load
 from nornir_stack.inventory.roles import EVERYONE, EVERYONES_KEYS, Roles, known_roles
 from tests import ROOT

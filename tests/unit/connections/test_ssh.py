@@ -21,8 +21,8 @@ from nornir.core.plugins.connections import ConnectionPluginRegister
 
 from nornir_stack.commands import command, sh
 from nornir_stack.connections import acquire_lock, get_connection, get_shell, interrupt_command, login_parameters
+from nornir_stack.connections.jump_hosts import RoutedDefaults
 from nornir_stack.connections.netmiko import get_device
-from nornir_stack.connections.routes import RoutedDefaults
 from nornir_stack.connections.ssh import SshPlugin
 from nornir_stack.errors import (
     AuthenticationError,
@@ -279,7 +279,7 @@ def test_a_host_behind_a_jump_host(server: SshServer, tmp_path: Path, own: str, 
 
 def test_jump_hosts_have_their_own_connection(server: SshServer, monkeypatch: pytest.MonkeyPatch) -> None:
     """The hosts behind a hypervisor keep their connections when the hypervisor's own is closed. Errors name both hosts."""
-    monkeypatch.setattr("nornir_stack.connections.routes._own_address", lambda _: None)
+    monkeypatch.setattr("nornir_stack.connections.jump_hosts._own_address", lambda _: None)
     defaults = RoutedDefaults()
     behind, jump = host_of(server), host_of(server)
     known = Path(server.known_hosts)

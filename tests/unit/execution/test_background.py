@@ -10,7 +10,7 @@ import pytest
 from nornir.core.task import Task
 
 from nornir_stack.chains.chain import Chain
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.errors import RefusedError, UsageError
 from nornir_stack.execution.chain_parts import Check, Plan, Stage, interrupts_host
 from nornir_stack.node import Node

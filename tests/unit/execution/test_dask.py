@@ -61,7 +61,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DaskCluster]:
 def nr(cluster: DaskCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Nornir]:
     """Open an inventory. far1 and far2 are in a site with two workers. The lock of all hosts is `tmp_path/lock`."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    monkeypatch.setattr("nornir_stack.execution.dask.cluster.CONNECT_SECONDS", SECONDS)
+    monkeypatch.setattr("nornir_stack.execution.dask.find_workers.CONNECT_SECONDS", SECONDS)
     cluster.start(far=2)
     far = {"site": "far"}
     data = {"far1": far, "far2": {**far, "vars": {"rack": "rack 2"}}, "near": {}, "me": {**far, "connection": "local"}}
@@ -289,7 +289,7 @@ def test_this_machine_gives_the_turns(nr: Nornir) -> None:
     for name in ("far1", "far2"):
         nr.inventory.hosts[name].groups.append(members)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("nornir_stack.execution.checks.guard_checks", lambda *_, **__: [])
+        patch.setattr("nornir_stack.execution.stage_checks.guard_checks", lambda *_, **__: [])
         report = Chain("c", Stage("s", [restart], hosts("far1", "far2"))).run(nr)
     assert "far1 failed in its turn" in report.stage("s").host("far2").error
 
@@ -374,7 +374,7 @@ def test_a_frozen_worker_changes_nothing_later(
     nr: Nornir, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_begun: bool
 ) -> None:
     """The run ends without the worker. When the worker continues, its next change is refused."""
-    monkeypatch.setattr("nornir_stack.execution.dask.cluster.ANSWER_SECONDS", 15)
+    monkeypatch.setattr("nornir_stack.execution.dask.find_workers.ANSWER_SECONDS", 15)
 
     def freeze(task: Task) -> None:
         if has_begun:

@@ -17,7 +17,7 @@ from nornir.core.task import Task
 import nornir_stack
 from nornir_stack.chains.chain import Chain
 from nornir_stack.changes.run_state import SignalEvent
-from nornir_stack.cli.registry import entries
+from nornir_stack.cli.find_tasks import entries
 from nornir_stack.connections import get_connection
 from nornir_stack.connections.libvirt import LibvirtClient
 from nornir_stack.connections.openstack import OpenStackClient

@@ -243,7 +243,7 @@ def test_turns_go_on_only_after_a_tolerated_failure(site, max_failures, restarts
 
 def test_no_turn_follows_a_host_that_was_abandoned(site, monkeypatch):
     """Its restart may still be running."""
-    monkeypatch.setattr("nornir_stack.execution.threads._GRACE_PERIOD", 0.0)
+    monkeypatch.setattr("nornir_stack.execution.deadline_runner._GRACE_PERIOD", 0.0)
     release = Event()
 
     def hang(task):

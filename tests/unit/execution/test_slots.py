@@ -12,7 +12,7 @@ from nornir.core.task import Task
 
 from nornir_stack.chains.chain import Chain
 from nornir_stack.changes.deadlines import Deadline, deadline_of
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.changes.run_state import SLOT
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.chain_parts import Stage, bind
@@ -43,7 +43,7 @@ def slots(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Slots]:
         found.append(Slots(start_thread))
         return found[-1]
 
-    monkeypatch.setattr("nornir_stack.execution.threads.Slots", create)
+    monkeypatch.setattr("nornir_stack.execution.deadline_runner.Slots", create)
     return found
 
 

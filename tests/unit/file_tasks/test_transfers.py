@@ -15,7 +15,7 @@ from nornir_stack import Node, Secret
 from nornir_stack.connections.shell import session
 from nornir_stack.execution.runner import StackRunner
 from nornir_stack.node import transfer_progress
-from nornir_stack.remote_files.shell import batches
+from nornir_stack.remote_files.shell import pieces_and_batches
 from nornir_stack.remote_files.states import DIFF_BYTES
 from nornir_stack.tasks import system
 from scripts.examples.logs import log_lines
@@ -29,7 +29,7 @@ SUM = hashlib.sha256(LARGE).hexdigest()
 
 @pytest.fixture(autouse=True)
 def small_pieces(monkeypatch):
-    monkeypatch.setattr(batches, "PIECE_BYTES", PIECE)
+    monkeypatch.setattr(pieces_and_batches, "PIECE_BYTES", PIECE)
     monkeypatch.setattr(transfer_progress, "INTERVAL_SECONDS", 0.0001)
 
 

@@ -16,7 +16,7 @@ from nornir_stack.file_tasks import local_files
 from nornir_stack.file_tasks.tree.comparison import plan_tree
 from nornir_stack.file_tasks.tree.local import Exclusions, Folder, LocalTree
 from nornir_stack.file_tasks.tree.on_host import HostEntry, HostTree
-from nornir_stack.remote_files.shell import batches, creation
+from nornir_stack.remote_files.shell import creation, pieces_and_batches
 from nornir_stack.remote_files.states import new_directory
 from nornir_stack.tasks import system
 from tests.unit.file_tasks.conftest import make_tree, mode_of, read_tree
@@ -165,8 +165,8 @@ def test_new_entries_are_prepared_in_their_own_folder(host):
 
 
 def test_a_tree_larger_than_a_batch(host, monkeypatch):
-    monkeypatch.setattr(batches, "PIECE_BYTES", 1 << 20)
-    monkeypatch.setattr(batches, "_MAX_ITEMS", 3)
+    monkeypatch.setattr(pieces_and_batches, "PIECE_BYTES", 1 << 20)
+    monkeypatch.setattr(pieces_and_batches, "_MAX_ITEMS", 3)
     for letter in "ab":
         make_tree(host.source, {f"d/e/{number}": letter for number in range(5)} | {"d/large": letter * ((1 << 20) + 1)})
         host.change(system.tree, **of(host))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import DatabaseError, Secret
 from nornir_stack.tasks.galera.backups.catalog import Backup, parse_manifest
-from nornir_stack.tasks.galera.backups.markers import UNFINISHED_RESTORE
+from nornir_stack.tasks.galera.backups.restore_markers import UNFINISHED_RESTORE
 from nornir_stack.tasks.galera.health_endpoint import SCRIPT
 from nornir_stack.tasks.storage.backups.versions import _SURVIVOR
 from tests.unit.fleets import fleet

@@ -13,11 +13,11 @@ from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.backups import replay
 from nornir_stack.tasks.galera.backups.binlog_stream import STREAM_BINLOGS
 from nornir_stack.tasks.galera.backups.catalog import READ_STORE, parse_manifest, parse_store
+from nornir_stack.tasks.galera.backups.choose_backup import choose_backup, plan_recovery
 from nornir_stack.tasks.galera.backups.encryption import DECRYPT, ENCRYPT, READ_PASSWORD
 from nornir_stack.tasks.galera.backups.fetch import SEND_FILES, list_paths
 from nornir_stack.tasks.galera.backups.integrity import CHECK_ON_HOST, remove_damaged
-from nornir_stack.tasks.galera.backups.recovery import choose_backup, plan_recovery
-from nornir_stack.tasks.galera.backups.target import parse_target
+from nornir_stack.tasks.galera.backups.point_in_time import parse_target
 from tests import CASES_DIR
 
 SAMPLES = CASES_DIR / "galera/stored"

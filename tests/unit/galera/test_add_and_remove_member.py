@@ -18,7 +18,7 @@ from nornir_stack.tasks.galera.planning.health import removal_problems
 from nornir_stack.tasks.galera.planning.plan import StartPlan
 from nornir_stack.tasks.galera.remove_member import describe_removal, removal_chain, remove_member, require_removable
 from nornir_stack.tasks.galera.setup.cluster_address import WRITE_KEEPING_TIME, with_option
-from nornir_stack.tasks.galera.steps.stages import build_stages
+from nornir_stack.tasks.galera.steps.plan_to_stages import build_stages
 from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_rolling_restart import WELL, balancer, seen

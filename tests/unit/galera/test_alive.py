@@ -21,7 +21,7 @@ from nornir_stack.tasks.galera.planning.components import unknown_state_problems
 from nornir_stack.tasks.galera.planning.health import primary_exists_problems
 from nornir_stack.tasks.galera.planning.plan import Blocked
 from nornir_stack.tasks.galera.steps import alive_check
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
+from nornir_stack.tasks.loadbalancer.backend_states import BackendState, HaproxyState
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from tests.unit.fleets import fleet
 from tests.unit.galera.shorthand import cluster

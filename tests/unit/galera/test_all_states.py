@@ -31,7 +31,7 @@ from nornir_stack.tasks.galera.planning.plan import (
 )
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.planning.restart_order import plan_restart_order, stop_blockers
-from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
+from nornir_stack.tasks.galera.steps.read_restart_facts import MemberMaintenance, RollingTarget
 from tests.unit.galera.shorthand import LIVE, member, sentences, told
 
 if TYPE_CHECKING:

@@ -22,6 +22,14 @@ from nornir_stack.tasks.galera.backup import (
     plan_backup_before_change,
 )
 from nornir_stack.tasks.galera.backups import take_backup as backup_take
+from nornir_stack.tasks.galera.backups.backup_plan import (
+    BackupInputs,
+    BackupPlan,
+    backup_blockers,
+    choose_source,
+    expired_backups,
+    rolling_targets,
+)
 from nornir_stack.tasks.galera.backups.bucket import copies_folder
 from nornir_stack.tasks.galera.backups.catalog import (
     Backup,
@@ -33,21 +41,13 @@ from nornir_stack.tasks.galera.backups.catalog import (
     restore_chain,
 )
 from nornir_stack.tasks.galera.backups.observe import parse_sizes
-from nornir_stack.tasks.galera.backups.plan import (
-    BackupInputs,
-    BackupPlan,
-    backup_blockers,
-    choose_source,
-    expired_backups,
-    rolling_targets,
-)
-from nornir_stack.tasks.galera.backups.streams import Stream
-from nornir_stack.tasks.galera.backups.verify import build_manifest
+from nornir_stack.tasks.galera.backups.stream_marks import Stream
+from nornir_stack.tasks.galera.backups.verify_and_delete import build_manifest
 from nornir_stack.tasks.galera.list_backups import age_problems, describe_backups, place_problems
 from nornir_stack.tasks.galera.member.vendors import PRODUCTS
 from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
-from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
+from nornir_stack.tasks.galera.steps.read_restart_facts import MemberMaintenance, RollingTarget
+from nornir_stack.tasks.loadbalancer.backend_states import BackendState, HaproxyState
 from nornir_stack.tasks.storage.backups.between_hosts import COMMON_NAME, new_tls_identity, socat_receive, socat_send
 from nornir_stack.tasks.storage.backups.expiry import parse_age
 from tests.unit.fleets import fleet

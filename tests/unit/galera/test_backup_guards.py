@@ -9,12 +9,12 @@ import pytest
 
 from nornir_stack import Secret, bind, hosts
 from nornir_stack.tasks.galera.backup import backup, backup_before_change
+from nornir_stack.tasks.galera.backups.backup_plan import choose_source
 from nornir_stack.tasks.galera.backups.bucket import delete_copies, upload_backups
 from nornir_stack.tasks.galera.backups.encryption import password_id
 from nornir_stack.tasks.galera.backups.observe import has_site_backup
-from nornir_stack.tasks.galera.backups.plan import choose_source
 from nornir_stack.tasks.galera.backups.take_backup import install_tools, take_backup
-from nornir_stack.tasks.galera.backups.verify import delete_backups
+from nornir_stack.tasks.galera.backups.verify_and_delete import delete_backups
 from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
 from tests.unit.fleets import fleet
 from tests.unit.galera.backed_up_cluster import (

@@ -15,7 +15,7 @@ from nornir_stack.tasks.galera.backups import (
     restore_observe,
     restore_run,
     take_backup,
-    verify,
+    verify_and_delete,
 )
 from nornir_stack.tasks.galera.restore_database import _COPY
 from tests import ROOT
@@ -40,7 +40,9 @@ def shell(tmp_path: Path) -> Shell:
     return shell
 
 
-@pytest.mark.parametrize("script", [verify._DELETE, verify._REMOVE_UNFINISHED], ids=["expired", "unfinished"])
+@pytest.mark.parametrize(
+    "script", [verify_and_delete._DELETE, verify_and_delete._REMOVE_UNFINISHED], ids=["expired", "unfinished"]
+)
 def test_nothing_is_deleted_in_the_working_directory(shell: Shell, script: str) -> None:
     """The folder of the backups is missing."""
     shell.write({"old/a": "rows", ".unfinished-x/a": "rows"})
@@ -52,14 +54,14 @@ def test_a_half_deleted_backup_is_not_listed(shell: Shell) -> None:
     """The deletion fails. The base of the increment stays."""
     shell.write({"home/increment/manifest.json": "", "home/base/manifest.json": ""})
     shell.replace("rm", "exit 1")
-    assert shell.run(verify._DELETE, "/home", "increment", "base").returncode != 0
+    assert shell.run(verify_and_delete._DELETE, "/home", "increment", "base").returncode != 0
     assert set(shell.read("home")) == {".deleting-increment/manifest.json", "base/manifest.json"}
 
 
 def test_a_new_backup_does_not_replace_one_with_its_label(shell: Shell) -> None:
     """Two runs may begin in the same second."""
     shell.write({"home/.unfinished-x/data": "new", "home/x/data": "old"})
-    assert shell.run(verify._COMMIT, "/home/.unfinished-x", "/home/x").returncode != 0
+    assert shell.run(verify_and_delete._COMMIT, "/home/.unfinished-x", "/home/x").returncode != 0
     assert shell.read("home/x") == {"data": "old"}
 
 
@@ -81,7 +83,7 @@ def test_a_backup_that_cannot_be_prepared_fails(shell: Shell, bases: list[str]) 
     """The backup gets no checksums. An increment is applied only to a copy of its base."""
     shell.write({"new/data/xtrabackup_info": INFO, "base/data/ibdata1": "rows"})
     shell.replace("mariadb-backup", f'{VERSION}; [ "$1" = --prepare ] || exit 0; echo damage >"${{2#*=}}/ibdata1"; exit 1')
-    assert shell.run(verify.VERIFY_BACKUP, "/new", *bases).returncode != 0
+    assert shell.run(verify_and_delete.VERIFY_BACKUP, "/new", *bases).returncode != 0
     assert "files.sha256" not in shell.read("new")
     assert shell.read("base") == {"data/ibdata1": "rows"}
 

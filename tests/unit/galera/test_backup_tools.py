@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack.tasks.galera.backups.backup_plan import BackupPlan
 from nornir_stack.tasks.galera.backups.catalog import READ_STORE, parse_store
 from nornir_stack.tasks.galera.backups.observe import READ_SIZES, parse_sizes
-from nornir_stack.tasks.galera.backups.plan import BackupPlan
 from nornir_stack.tasks.galera.backups.replay import PREPARE
 from nornir_stack.tasks.galera.backups.take_backup import END_BACKUP, TAKE_BACKUP
-from nornir_stack.tasks.galera.backups.verify import DESCRIBE_BACKUP, UNPACK_DATA, VERIFY_BACKUP, build_manifest
+from nornir_stack.tasks.galera.backups.verify_and_delete import DESCRIBE_BACKUP, UNPACK_DATA, VERIFY_BACKUP, build_manifest
 from tests.unit.galera.shorthand import uuid
 from tests.unit.galera.test_backup import FULL, MIB, NOW
 

@@ -13,12 +13,12 @@ from hypothesis import strategies as st
 from nornir_stack.errors import RefusedError
 from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, StreamInputs, receiver_target, stream_stages
-from nornir_stack.tasks.galera.backups.binlogs import list_sources
 from nornir_stack.tasks.galera.backups.catalog import parse_store
+from nornir_stack.tasks.galera.backups.find_binlogs import list_sources
+from nornir_stack.tasks.galera.backups.point_in_time import Target
 from nornir_stack.tasks.galera.backups.restorable_times import describe_windows, find_windows, merge_windows
 from nornir_stack.tasks.galera.backups.restore_plan import RestoreRequest, decide_restore
-from nornir_stack.tasks.galera.backups.streams import Stream
-from nornir_stack.tasks.galera.backups.target import Target
+from nornir_stack.tasks.galera.backups.stream_marks import Stream
 from nornir_stack.tasks.galera.list_backups import age_problems, place_problems
 from nornir_stack.text import format_utc
 from tests.unit.galera.test_backup import DAY, FULL, NOW, ONE, WELL, shelf

@@ -73,7 +73,7 @@ def test_a_valid_certificate_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     assert not is_valid(good, CA, "10.0.0.2")
     assert not is_valid(good, new_authority(), "10.0.0.1")
     assert not is_valid(Secret(literal="nothing"), CA, "10.0.0.1")
-    monkeypatch.setattr(authority, "_VALIDITY", timedelta(days=29))
+    monkeypatch.setattr(authority, "VALIDITY", timedelta(days=29))
     assert not is_valid(sign_certificate(CA, "10.0.0.1"), CA, "10.0.0.1")
 
 

@@ -18,7 +18,7 @@ from nornir_stack.tasks.galera.change_address import (
     require_changeable,
 )
 from nornir_stack.tasks.galera.deploy import deploy
-from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
+from nornir_stack.tasks.galera.steps.read_restart_facts import MemberMaintenance, RollingTarget
 from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import cluster
 

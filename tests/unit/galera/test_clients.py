@@ -12,9 +12,14 @@ import pytest
 from nornir_stack import Node, Survey
 from nornir_stack.execution.locks import inventory_lock
 from nornir_stack.tasks.galera.client_view.heartbeat import Attempt
-from nornir_stack.tasks.galera.client_view.verdict import ClientView, client_path_problems, describe_effect, login_warnings
+from nornir_stack.tasks.galera.client_view.status_headline import (
+    ClientView,
+    client_path_problems,
+    describe_effect,
+    login_warnings,
+)
 from nornir_stack.tasks.galera.status import explain_problems, status
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
+from nornir_stack.tasks.loadbalancer.backend_states import BackendState, HaproxyState
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
 from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_rolling_restart import WELL

@@ -12,7 +12,7 @@ from nornir_stack.tasks.galera.planning.bootstrap import plan_deploy
 from nornir_stack.tasks.galera.planning.join_groups import can_join_by_rsync
 from nornir_stack.tasks.galera.planning.member import ServerFiles
 from nornir_stack.tasks.galera.planning.plan import StartPlan
-from nornir_stack.tasks.galera.steps.stages import build_stages
+from nornir_stack.tasks.galera.steps.plan_to_stages import build_stages
 from tests.unit.galera.shorthand import cluster
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import Node, bind, hosts
-from nornir_stack.tasks.galera.member import actions, datadir, observe, position
+from nornir_stack.tasks.galera.member import datadir, observe, position, start_and_stop
 from nornir_stack.tasks.galera.planning.member import Position
 from nornir_stack.tasks.galera.planning.plan import BootstrapTarget
 from tests.unit.galera.model_server import DATADIR, GRASTATE, GVWSTATE, VIEW
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 
 A9 = Position(uuid("A"), 9)
-BOOTSTRAP = bind(actions.bootstrap, target=BootstrapTarget("db1", A9))
-PROMOTE = bind(actions.promote, target=BootstrapTarget("db1", A9))
+BOOTSTRAP = bind(start_and_stop.bootstrap, target=BootstrapTarget("db1", A9))
+PROMOTE = bind(start_and_stop.promote, target=BootstrapTarget("db1", A9))
 DISCARD = bind(datadir.discard_state, seen=A9, keep=True)
 STOP_AND_DISCARD = bind(datadir.stop_and_discard, seen=A9, keep=True)
 DB1 = hosts("db1")
@@ -33,8 +33,8 @@ DB1 = hosts("db1")
         (BOOTSTRAP, ("down A 9", "synced A 9"), "the database server of db2 is alive"),
         (BOOTSTRAP, ("down A 9", "seeking A 9"), "the database server of db2 is alive"),
         (BOOTSTRAP, ("outside A 9",), "was down when the plan was made"),
-        (bind(actions.bootstrap, target=BootstrapTarget("db2", A9)), ("down A 9",), "the plan bootstraps db2"),
-        (bind(actions.promote, target=BootstrapTarget("db2", A9)), ("outside A 9",), "the plan bootstraps db2"),
+        (bind(start_and_stop.bootstrap, target=BootstrapTarget("db2", A9)), ("down A 9",), "the plan bootstraps db2"),
+        (bind(start_and_stop.promote, target=BootstrapTarget("db2", A9)), ("outside A 9",), "the plan bootstraps db2"),
         (PROMOTE, ("down A 9",), "Only a running non-Primary member"),
         (DISCARD, ("synced A 9",), "only be changed while the server is down"),
         (datadir.clear_safe_to_bootstrap, ("synced A 9",), "only be changed while the server is down"),
@@ -53,9 +53,9 @@ def test_a_task_refuses_another_state(galera: NewCluster, task: Any, lines: tupl
     [
         (BOOTSTRAP, "synced A 9", []),
         (PROMOTE, "synced A 9", []),
-        (bind(actions.join, seen=A9), "synced A 9", []),
-        (actions.restart_without_bootstrap, "synced A 9", []),
-        (actions.stop, "down A 9", []),
+        (bind(start_and_stop.join, seen=A9), "synced A 9", []),
+        (start_and_stop.restart_without_bootstrap, "synced A 9", []),
+        (start_and_stop.stop, "down A 9", []),
         (datadir.set_aside_gvwstate, "down A 9", []),
         (position.recover_position, "down A 9", []),
         (bind(datadir.discard_state, seen=Position(), keep=True), "empty", []),
@@ -75,8 +75,8 @@ def test_a_task_does_only_what_is_left(galera: NewCluster, task: Any, line: str,
     ("task", "lines"),
     [
         (BOOTSTRAP, ["down A 9"]),
-        (bind(actions.join, seen=A9), ["down A 9", "synced A 9"]),
-        (actions.wait_until_settled, ["synced A 9"]),
+        (bind(start_and_stop.join, seen=A9), ["down A 9", "synced A 9"]),
+        (start_and_stop.wait_until_settled, ["synced A 9"]),
     ],
 )
 def test_a_hanging_upgrade_of_the_system_tables_is_repeated(galera: NewCluster, task: Any, lines: list[str]) -> None:
@@ -104,7 +104,7 @@ def test_a_dry_run_does_not_wait_for_an_upgrade(galera: NewCluster) -> None:
 def test_a_member_that_receives_data_is_not_stopped(galera: NewCluster) -> None:
     """It has found the cluster."""
     cluster = galera("receiving A 9")
-    assert cluster.site.run(actions.stop, on=DB1).exit_code == 0
+    assert cluster.site.run(start_and_stop.stop, on=DB1).exit_code == 0
     assert cluster.site.changes == []
 
 
@@ -112,7 +112,7 @@ def test_a_start_is_awaited_before_a_stop(galera: NewCluster) -> None:
     """A server in a crash loop looks for moments like one that joins."""
     cluster = galera("receiving A 9")
     cluster["db1"].phases = ["receiving", "receiving", "outside"]
-    cluster.site.run(actions.stop, on=DB1)
+    cluster.site.run(start_and_stop.stop, on=DB1)
     assert cluster.actions == ["db1: is outside", "db1: stop"]
 
 
@@ -127,14 +127,14 @@ def test_another_program_on_the_sst_port_is_not_killed(galera: NewCluster) -> No
     """Only the receivers of an SST are killed."""
     cluster = galera("down A 9", "synced A 9")
     cluster["db1"].printed.append('holder users:(("nginx",pid=41,fd=3))')
-    assert "does not belong to Galera" in cluster.site.refusal(bind(actions.join, seen=A9), on=DB1)
+    assert "does not belong to Galera" in cluster.site.refusal(bind(start_and_stop.join, seen=A9), on=DB1)
 
 
 def test_a_joiner_with_data_that_cannot_be_read(galera: NewCluster) -> None:
     """An SST would overwrite data that an operator may still repair."""
     cluster = galera("crashed A 9", "synced A 9")
     cluster["db1"].recovery = Reply("InnoDB: corrupt page", 1)
-    report = cluster.site.run(bind(actions.join, seen=Position(uuid("A"))), on=DB1)
+    report = cluster.site.run(bind(start_and_stop.join, seen=Position(uuid("A"))), on=DB1)
     assert f"move {DATADIR} away" in report.stages[0].hosts[0].error
     assert cluster.actions == ["db1: wsrep-recover"]
 

@@ -1,4 +1,4 @@
-"""The scripts that delete, rename or kill on a member, run in a real shell on temporary files. See also test_service.py."""
+"""The scripts that delete, rename or kill on a member, run in a real shell on temporary files. See also test_server_unit.py."""
 
 import socket
 import subprocess
@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from nornir_stack.tasks.galera.member import actions, datadir, inspection, probe, service
+from nornir_stack.tasks.galera.member import datadir, inspect_links, probe, server_unit, start_and_stop
 from nornir_stack.tasks.galera.setup import package_upgrade
-from nornir_stack.tasks.galera.steps import restart_preflight
+from nornir_stack.tasks.galera.steps import read_restart_facts
 from tests.unit.script_shell import Shell
 from tests.unit.shells import until
 
@@ -29,7 +29,7 @@ def shell(tmp_path: Path) -> Shell:
 
 def test_an_interrupted_sst_is_removed(shell: Shell) -> None:
     """The directory, its certificates and its neighbours stay."""
-    shell.run(actions._EMPTY_DATADIR, "/data")
+    shell.run(start_and_stop._EMPTY_DATADIR, "/data")
     assert names(shell.folder / "data") == ["ca.pem", "lost+found"]
     assert names(shell.folder) == ["bin", "data", "log", "run"]
 
@@ -61,7 +61,7 @@ def test_the_state_is_saved_as_a_copy(shell: Shell) -> None:
 
 def test_systemd_does_not_restart_a_killed_server(shell: Shell) -> None:
     """The stop is queued before the kill."""
-    shell.run(actions._KILL, "mariadb")
+    shell.run(start_and_stop._KILL, "mariadb")
     assert shell.calls("") == [
         "systemctl stop --no-block mariadb",
         "systemctl kill --signal=KILL mariadb",
@@ -103,14 +103,14 @@ def test_the_probe_finds_a_server_that_answers(shell: Shell) -> None:
 def test_the_preflight_of_a_restart_finds_a_backup(shell: Shell) -> None:
     """It also finds the drain flag."""
     shell.replace("systemctl", '[ "$*" = "is-active --quiet nornir-stack-backup.service" ]')
-    lines = shell.run(restart_preflight._PROBE, "mariadb", "/data/ibdata1", "/data").stdout.splitlines()
+    lines = shell.run(read_restart_facts._PROBE, "mariadb", "/data/ibdata1", "/data").stdout.splitlines()
     assert {"drained", "backup galera.backup"} <= set(lines)
 
 
 def wait_for_upgrade(shell: Shell, pid: int, *, end: str = "false") -> list[str]:
     """Wait for one upgrade, until the command `end` succeeds. Other upgrades on this machine are not seen."""
     processes = f"galera_processes() {{ {end} || echo {pid} mariadb-upgrade; }}\n"
-    return shell.run(service._WAIT_FOR_UPGRADE.replace(probe.PROCESSES, processes), "0").stdout.split()
+    return shell.run(server_unit._WAIT_FOR_UPGRADE.replace(probe.PROCESSES, processes), "0").stdout.split()
 
 
 def test_an_upgrade_that_hangs_at_its_login_is_found(shell: Shell) -> None:
@@ -146,4 +146,4 @@ def test_a_connection_without_acknowledgements_is_not_a_link(shell: Shell) -> No
         for port, (waiting, silent, pid) in enumerate(rows)
     )
     shell.replace("ss", f"printf '{listing}'")
-    assert [inspection.parse_link(line)[1] for line in shell.run(inspection._LINKS, "7").stdout.splitlines()] == [0, 1]
+    assert [inspect_links.parse_link(line)[1] for line in shell.run(inspect_links._LINKS, "7").stdout.splitlines()] == [0, 1]

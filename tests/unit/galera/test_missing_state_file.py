@@ -9,7 +9,7 @@ import pytest
 
 from nornir_stack import Survey
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
-from nornir_stack.tasks.galera.steps.stages import build_stages
+from nornir_stack.tasks.galera.steps.plan_to_stages import build_stages
 from tests.unit.galera.shorthand import cluster
 
 

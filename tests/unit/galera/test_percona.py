@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.arbitrator import render_garb
 from nornir_stack.tasks.galera.backup import backup_before_change
 from nornir_stack.tasks.galera.planning.member import Member, with_recovered_position
 from nornir_stack.tasks.galera.settings import Tls
-from nornir_stack.tasks.galera.steps.rolling import restart_member
+from nornir_stack.tasks.galera.steps.drain_and_restart import restart_member
 from tests import ROOT
 from tests.unit.fleets import fleet
 from tests.unit.galera.shorthand import uuid

@@ -19,7 +19,7 @@ from nornir_stack.tasks.galera.planning.plan import Blocked
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.recover import plan_recover, recover
 from nornir_stack.tasks.galera.steps.checks import check_replication, replication_problems
-from nornir_stack.tasks.galera.steps.stages import PlanContext, build_chain
+from nornir_stack.tasks.galera.steps.plan_to_stages import PlanContext, build_chain
 from tests.unit.galera.shorthand import cluster, sentences
 from tests.unit.scripted import reasons
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from nornir_stack.tasks.galera.deploy import deploy
-from nornir_stack.tasks.galera.member import actions
+from nornir_stack.tasks.galera.member import start_and_stop
 from nornir_stack.tasks.galera.member.observe import read_member
 from nornir_stack.tasks.galera.recover import recover
 from tests.unit.galera.model_cluster import HEALTHY
@@ -100,7 +100,7 @@ def test_a_member_that_seeks_in_vain_is_awaited_once(galera: NewCluster, monkeyp
         waits.append(node.name)
         return read_member(node)
 
-    monkeypatch.setattr(actions, "wait_for_transition", wait)
+    monkeypatch.setattr(start_and_stop, "wait_for_transition", wait)
     cluster = galera("seeking A 7", "down A 9", "down A 8")
     assert cluster.site.run(recover()).exit_code == 0
     assert (waits, cluster.actions[0]) == (["db1"], "db1: kill")

@@ -15,8 +15,8 @@ from nornir_stack.tasks.galera.planning.restart_order import (
     without_servers,
     writer_last,
 )
-from nornir_stack.tasks.galera.steps.restart_preflight import RollingTarget
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import HaproxyState
+from nornir_stack.tasks.galera.steps.read_restart_facts import RollingTarget
+from nornir_stack.tasks.loadbalancer.backend_states import HaproxyState
 from tests.unit.galera.test_rolling_restart import WELL, balancer, changed, names, seen, server
 
 

@@ -10,14 +10,15 @@ import pytest
 
 from nornir_stack.errors import ConnectReason, RefusedError, UsageError
 from nornir_stack.reports.survey import Survey
-from nornir_stack.tasks.galera.backups.binlogs import NO_END, LiveLog, LiveLogs, next_binlog
+from nornir_stack.tasks.galera.backups.backup_plan import BackupInputs
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore
+from nornir_stack.tasks.galera.backups.choose_backup import Recovery
 from nornir_stack.tasks.galera.backups.fetch import SEND_FILES, fetch_stages
-from nornir_stack.tasks.galera.backups.markers import RestoreMarker, parse_marker
-from nornir_stack.tasks.galera.backups.plan import BackupInputs
+from nornir_stack.tasks.galera.backups.find_binlogs import NO_END, LiveLog, LiveLogs, next_binlog
+from nornir_stack.tasks.galera.backups.point_in_time import Target, future_problems, parse_target, parse_time
 from nornir_stack.tasks.galera.backups.private_restore import choose_private_restore
-from nornir_stack.tasks.galera.backups.recovery import Recovery
-from nornir_stack.tasks.galera.backups.replacement import running_problems
+from nornir_stack.tasks.galera.backups.replace_data import running_problems
+from nornir_stack.tasks.galera.backups.restore_markers import RestoreMarker, parse_marker
 from nornir_stack.tasks.galera.backups.restore_plan import (
     RestoreInputs,
     RestoreRequest,
@@ -25,11 +26,10 @@ from nornir_stack.tasks.galera.backups.restore_plan import (
     least_space,
     require_space,
 )
-from nornir_stack.tasks.galera.backups.target import Target, future_problems, parse_target, parse_time
 from nornir_stack.tasks.galera.planning.recovery import plan_recovery
 from nornir_stack.tasks.galera.restore_database import find_complete_copy, restore_database
 from nornir_stack.tasks.galera.restore_drill import RestoredTables, count_tables, record_warnings, table_problems
-from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
+from nornir_stack.tasks.galera.steps.read_restart_facts import MemberMaintenance, RollingTarget
 from nornir_stack.text import format_utc
 from tests.unit.fleets import fleet
 from tests.unit.galera.shorthand import cluster, uuid

@@ -12,7 +12,7 @@ import pytest
 from nornir_stack import UsageError
 from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.galera import restore_drill
-from nornir_stack.tasks.galera.backups.markers import RestoreMarker
+from nornir_stack.tasks.galera.backups.restore_markers import RestoreMarker
 from nornir_stack.tasks.galera.restore_database import restore_database
 from tests.unit.galera.backed_up_cluster import FAILURE, RECENT, STAGING, Cluster, unit_arguments
 from tests.unit.scripted import reasons

@@ -11,7 +11,7 @@ import pytest
 from nornir_stack import Node, Secret, bind, hosts
 from nornir_stack.tasks.galera.backups import return_to_service
 from nornir_stack.tasks.galera.backups.encryption import password_id
-from nornir_stack.tasks.galera.backups.markers import UNFINISHED_RESTORE, RestoreMarker
+from nornir_stack.tasks.galera.backups.restore_markers import UNFINISHED_RESTORE, RestoreMarker
 from nornir_stack.tasks.galera.backups.restore_run import mark_complete, swap_datadir
 from nornir_stack.tasks.galera.client_view.heartbeat import Attempt
 from nornir_stack.tasks.galera.deploy import deploy

@@ -22,16 +22,16 @@ from nornir_stack.tasks.galera.planning.restart_order import (
 )
 from nornir_stack.tasks.galera.rolling_restart import release_problems, rolling_restart, upgrade_member
 from nornir_stack.tasks.galera.setup.package_upgrade import parse_check_update
-from nornir_stack.tasks.galera.steps.restart_preflight import _PROBE, MemberMaintenance, RollingTarget, parse_maintenance
-from nornir_stack.tasks.galera.steps.rolling import member_chain
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
+from nornir_stack.tasks.galera.steps.drain_and_restart import member_chain
+from nornir_stack.tasks.galera.steps.read_restart_facts import _PROBE, MemberMaintenance, RollingTarget, parse_maintenance
+from nornir_stack.tasks.loadbalancer.backend_states import BackendState, HaproxyState
 from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import cluster
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from nornir_stack.tasks.loadbalancer.haproxy_runtime import AdminState
+    from nornir_stack.tasks.loadbalancer.backend_states import AdminState
     from tests.unit.galera.model_cluster import NewCluster
 
 DB = ("db1", "db2", "db3")

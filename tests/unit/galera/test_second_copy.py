@@ -9,10 +9,10 @@ import pytest
 
 from nornir_stack import Survey
 from nornir_stack.tasks.galera.backup import backup, backup_after_change, plan_aftercare
-from nornir_stack.tasks.galera.backups.plan import choose_source, expired_backups
-from nornir_stack.tasks.galera.backups.recovery import choose_backup
+from nornir_stack.tasks.galera.backups.backup_plan import choose_source, expired_backups
+from nornir_stack.tasks.galera.backups.choose_backup import choose_backup
+from nornir_stack.tasks.galera.backups.point_in_time import Target
 from nornir_stack.tasks.galera.backups.second_copy import ACCEPT_COPIES, SEND_COPIES, SecondCopy
-from nornir_stack.tasks.galera.backups.target import Target
 from nornir_stack.tasks.galera.list_backups import place_problems
 from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
 from tests.unit.galera.backed_up_cluster import BUCKET, FAILURE, NEW, PASSWORD, Cluster
@@ -24,7 +24,7 @@ from tests.unit.system.models import Apt
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from nornir_stack.tasks.galera.backups.plan import BackupInputs
+    from nornir_stack.tasks.galera.backups.backup_plan import BackupInputs
     from tests.unit.scripted import Script
 
 RECEIVED = "/db2/.unfinished-x"

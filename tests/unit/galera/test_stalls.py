@@ -9,8 +9,8 @@ import pytest
 
 from nornir_stack import Survey, TimedOutError, bind, hosts
 from nornir_stack.tasks import galera as commands
-from nornir_stack.tasks.galera.client_view.verdict import ClientView
-from nornir_stack.tasks.galera.member.inspection import inspect_member
+from nornir_stack.tasks.galera.client_view.status_headline import ClientView
+from nornir_stack.tasks.galera.member.inspect_links import inspect_member
 from nornir_stack.tasks.galera.planning.health import readiness_problems, stop_problems
 from nornir_stack.tasks.galera.planning.member import Member, Session
 from nornir_stack.tasks.galera.planning.plan import Blocked, Evict, Resync
@@ -24,7 +24,7 @@ from nornir_stack.tasks.galera.planning.stalls import (
     stop_risks,
 )
 from nornir_stack.tasks.galera.status import explain_problems
-from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
+from nornir_stack.tasks.galera.steps.read_restart_facts import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.system.systemd.services import restart_service
 from tests.unit.galera.shorthand import cluster
 from tests.unit.galera.test_rolling_restart import WELL

@@ -23,11 +23,11 @@ from nornir_stack.tasks.galera.backup import backup
 from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.check_schema import Schema, schema_problems
 from nornir_stack.tasks.galera.client_view.heartbeat import Attempt
-from nornir_stack.tasks.galera.client_view.verdict import ClientView
+from nornir_stack.tasks.galera.client_view.status_headline import ClientView
 from nornir_stack.tasks.galera.deploy import deploy
 from nornir_stack.tasks.galera.member import observe
 from nornir_stack.tasks.galera.member.declared import DB
-from nornir_stack.tasks.galera.member.metrics import (
+from nornir_stack.tasks.galera.member.metrics_and_thresholds import (
     _SCRIPT,
     Counters,
     MemberMetrics,

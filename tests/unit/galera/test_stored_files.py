@@ -10,7 +10,7 @@ import shutil
 import pytest
 
 from nornir_stack import RefusedError, Survey
-from nornir_stack.tasks.galera.backups.markers import parse_marker
+from nornir_stack.tasks.galera.backups.restore_markers import parse_marker
 from nornir_stack.tasks.galera.list_backups import damage_problems
 from nornir_stack.text import format_utc
 from tests.unit.galera.stored_cluster import BACKUP, LABEL, LAST_POSITION, OLD_STORE, StoredCluster

@@ -11,7 +11,9 @@ import pytest
 from nornir_stack.errors import RefusedError
 from nornir_stack.reports.survey import Survey
 from nornir_stack.tasks.galera.member.disk_space import DiskSpace, join_blockers
-from nornir_stack.tasks.galera.planning.compatibility import (
+from nornir_stack.tasks.galera.planning.recovery import plan_recovery
+from nornir_stack.tasks.galera.planning.restart_order import RestartStep
+from nornir_stack.tasks.galera.planning.upgrade_blockers import (
     UpgradePreflight,
     Version,
     is_on_release,
@@ -21,8 +23,6 @@ from nornir_stack.tasks.galera.planning.compatibility import (
     upgrade_blockers,
     upgrade_warnings,
 )
-from nornir_stack.tasks.galera.planning.recovery import plan_recovery
-from nornir_stack.tasks.galera.planning.restart_order import RestartStep
 from nornir_stack.tasks.galera.planning.upgrade_order import (
     UpgradeState,
     before_repositories,
@@ -30,10 +30,10 @@ from nornir_stack.tasks.galera.planning.upgrade_order import (
     plan_upgrade_order,
 )
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
-from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, RollingTarget
-from nornir_stack.tasks.galera.steps.stages import PlanContext, build_chain
+from nornir_stack.tasks.galera.steps.plan_to_stages import PlanContext, build_chain
+from nornir_stack.tasks.galera.steps.read_restart_facts import MemberMaintenance, RollingTarget
 from nornir_stack.tasks.galera.upgrade import describe_upgrade, without_client_tls
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
+from nornir_stack.tasks.loadbalancer.backend_states import BackendState, HaproxyState
 from tests.unit.galera.shorthand import cluster
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from ipaddress import ip_address, ip_interface
 
 import pytest
 
-from nornir_stack.cli.inventory.address_plan import format_differences
+from nornir_stack.cli.inventory.address_tables import format_differences
 from nornir_stack.inventory.address_drift import address_problems
 from nornir_stack.inventory.address_plan import AddressOwner, Uplink, address_plan
 from nornir_stack.inventory.diagram import mermaid

@@ -7,7 +7,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nornir_stack.cli.inventory.address_plan import format_plans
+from nornir_stack.cli.inventory.address_tables import format_plans
 from nornir_stack.inventory.address_plan import AddressOwner, Uplink, address_plan, address_ranges, unusable_addresses
 from nornir_stack.inventory.diagram import mermaid
 from nornir_stack.inventory.network_address_checks import network_problems

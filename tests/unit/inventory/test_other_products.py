@@ -6,7 +6,7 @@ import pytest
 
 from nornir_stack import Secret, settings_of
 from nornir_stack.tasks.galera.settings import Galera
-from nornir_stack.tasks.galera.setup.releases import version_blockers
+from nornir_stack.tasks.galera.setup.release_check import version_blockers
 from nornir_stack.tasks.openstack.keystone.settings import KeystoneSettings
 from nornir_stack.tasks.openstack.packstack.settings import PackstackSettings
 from tests.unit.fleets import fleet

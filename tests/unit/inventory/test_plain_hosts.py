@@ -4,8 +4,8 @@ import pytest
 
 from nornir_stack import InventoryError, UsageError, load
 from nornir_stack.cli.main import main
+from nornir_stack.connections.jump_hosts import jump_hosts_of
 from nornir_stack.connections.libvirt import jump_config
-from nornir_stack.connections.routes import jump_hosts_of
 from nornir_stack.execution.dask.messages import _reduce_trimmed
 from nornir_stack.selection.limit_patterns import parse_selection
 

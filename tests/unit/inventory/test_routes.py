@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from ruamel.yaml import YAML
 
-from nornir_stack.connections import routes
+from nornir_stack.connections import jump_hosts
+from nornir_stack.connections.jump_hosts import choose_jump_hosts, jump_hosts_of
 from nornir_stack.connections.libvirt import jump_config
-from nornir_stack.connections.routes import choose_jump_hosts, jump_hosts_of
 from nornir_stack.errors import InventoryError
 from nornir_stack.inventory import load
 from nornir_stack.settings import Route
@@ -72,7 +72,7 @@ CASES: dict[str, tuple[dict[str, Any], str]] = {
 @pytest.mark.parametrize("case", CASES)
 def test_a_vm_is_reached_through_its_hypervisor(case: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The declared networks decide. No connection is tried."""
-    monkeypatch.setattr(routes, "_own_address", lambda _: IPv4Address("203.0.113.5"))
+    monkeypatch.setattr(jump_hosts, "_own_address", lambda _: IPv4Address("203.0.113.5"))
     changed, expected = CASES[case]
     declared = {name: host for name, host in {**copy.deepcopy(HOSTS), **changed}.items() if host}
     found = inventory(tmp_path, declared)
@@ -109,7 +109,7 @@ def test_hypervisors_behind_each_other(tmp_path: Path) -> None:
 
 def test_libvirts_ssh_uses_the_jump_hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """ssh reads the user's file first, so a ProxyJump in it wins."""
-    monkeypatch.setattr(routes, "_own_address", lambda _: None)
+    monkeypatch.setattr(jump_hosts, "_own_address", lambda _: None)
     hosts = copy.deepcopy(HOSTS)
     hosts["hv1"]["port"] = 2222
     hosts["hv1"]["connection_options"] = {"ssh": {"extras": {"client_keys": ["~/a key"], "known_hosts": "/k"}}}

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.changes.gate import ChangeGate
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
+from nornir_stack.changes.dry_run_gate import ChangeGate
+from nornir_stack.tasks.loadbalancer.backend_states import backend_status
 
 if TYPE_CHECKING:
     from pathlib import Path

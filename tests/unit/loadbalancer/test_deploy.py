@@ -12,7 +12,7 @@ from nornir_stack.tasks.loadbalancer.haproxy import haproxy
 from nornir_stack.tasks.loadbalancer.keepalived import keepalived, virtual_ip_status
 from nornir_stack.tasks.loadbalancer.keepalived_config import ALIVE_SCRIPT, CONFIG, RELEASE_SCRIPT
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.loadbalancer.virtual_ip import UNIT, virtual_address
+from nornir_stack.tasks.loadbalancer.single_virtual_ip import UNIT, virtual_address
 from nornir_stack.tasks.system.systemd.services import restart_service
 from tests.unit.loadbalancer.model import BACKEND, LISTENERS, VIRTUAL_IP, Balancer, create_site, declare, vrrp
 from tests.unit.scripted import Reply, Site, reasons

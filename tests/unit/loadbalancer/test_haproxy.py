@@ -7,9 +7,9 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from nornir_stack import RefusedError
+from nornir_stack.tasks.loadbalancer.backend_states import ending_writer_sessions
 from nornir_stack.tasks.loadbalancer.haproxy import TMPFILES, create_socket_folder, reload_or_restore
 from nornir_stack.tasks.loadbalancer.haproxy_config import CONFIG
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import ending_writer_sessions
 
 # `show sess` of HAProxy 2.6, without the ends of the lines.
 SESSIONS = b"""0x55a53d323600: proto=tcpv4 src=10.0.0.31:42092 fe=reads be=reads srv=db1 ts=00 epoch=0 age=2s

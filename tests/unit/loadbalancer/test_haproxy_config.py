@@ -17,9 +17,9 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import (
     read_foreign_part,
     render_config,
 )
-from nornir_stack.tasks.loadbalancer.server_states import NO_STATE
+from nornir_stack.tasks.loadbalancer.haproxy_state_file import NO_STATE
 from nornir_stack.tasks.loadbalancer.settings import LoadBalancer, SocketPath, check_ports
-from nornir_stack.tasks.loadbalancer.virtual_ip import check_address_free, check_supported
+from nornir_stack.tasks.loadbalancer.single_virtual_ip import check_address_free, check_supported
 from nornir_stack.text import parse_pairs
 from tests import CASES_DIR
 from tests.unit.readers import accepted, read

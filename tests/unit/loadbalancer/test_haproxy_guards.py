@@ -8,9 +8,9 @@ from unittest.mock import Mock
 import pytest
 
 from nornir_stack import ConnectError, ConnectReason, bind
+from nornir_stack.tasks.loadbalancer.backend_states import backend_status, set_server
 from nornir_stack.tasks.loadbalancer.haproxy import haproxy, install_on_new_host
 from nornir_stack.tasks.loadbalancer.haproxy_config import CONFIG, STATE_FILE
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status, set_server
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
 from tests.unit.loadbalancer.model import LISTENERS, create_site, declare
 from tests.unit.scripted import Reply, reasons

@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
+from nornir_stack.tasks.loadbalancer.backend_states import parse_backends
 from nornir_stack.tasks.loadbalancer.haproxy_config import render_config
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import parse_backends
 from tests.unit.galera.test_client_access import SYNCED, health_script
 from tests.unit.loadbalancer.test_haproxy_config import SHOP, inventory
 

@@ -11,7 +11,7 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import render_config, render
 from nornir_stack.tasks.loadbalancer.keepalived import keepalived, virtual_ip_status
 from nornir_stack.tasks.loadbalancer.keepalived_config import LAN_LOST, find_pair, render_keepalived
 from nornir_stack.tasks.loadbalancer.settings import LOADBALANCER
-from nornir_stack.tasks.loadbalancer.virtual_ip import virtual_address
+from nornir_stack.tasks.loadbalancer.single_virtual_ip import virtual_address
 from tests import CASES_DIR
 from tests.unit.fleets import fleet
 from tests.unit.loadbalancer.model import create_site, declare, vrrp

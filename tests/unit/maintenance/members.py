@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node
 from nornir_stack.tasks.galera.member.observe import read_member
-from nornir_stack.tasks.galera.steps.restart_preflight import MemberMaintenance, observe_maintenance
+from nornir_stack.tasks.galera.steps.read_restart_facts import MemberMaintenance, observe_maintenance
 from tests.unit.galera.shorthand import cluster
 from tests.unit.maintenance.models import stand_in
 

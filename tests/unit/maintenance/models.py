@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from nornir_stack import Node, Stage, hosts
 from nornir_stack.signatures import signature_of
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState
+from nornir_stack.tasks.loadbalancer.backend_states import BackendState, HaproxyState
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 from nornir_stack.tasks.system.systemd import services
 

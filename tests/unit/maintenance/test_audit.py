@@ -151,9 +151,8 @@ def test_the_search_finds_secrets_and_no_placeholders(tmp_path: Path) -> None:
     ]
     for number, line in enumerate([*secrets, *harmless]):
         (tmp_path / str(number)).write_text(f"[section]\n{line}\n")
-    script = readable_secrets._SEARCH.replace("/etc /root /usr/local/etc /var/spool/cron", str(tmp_path))
-    script = script.replace("setpriv --reuid=65534 --regid=65534 --clear-groups ", "")
-    found = subprocess.run(["sh", "-c", script], check=True, capture_output=True, text=True).stdout.split()
+    script = readable_secrets._SEARCH.replace("setpriv --reuid=65534 --regid=65534 --clear-groups ", "")
+    found = subprocess.run(["sh", "-c", script, "sh", tmp_path], check=True, capture_output=True, text=True).stdout.split()
     assert sorted(found) == [f"{tmp_path}/{number}" for number in range(len(secrets))]
 
 

@@ -11,7 +11,7 @@ from nornir.core.inventory import Defaults, Groups, Host, Hosts, Inventory
 
 from nornir_stack import validation as schema
 from nornir_stack.reports.survey import Survey
-from nornir_stack.tasks.maintenance.archives.status import (
+from nornir_stack.tasks.maintenance.archives.list_and_expire import (
     CONTENT,
     ArchiveStatus,
     StoredArchive,
@@ -22,7 +22,7 @@ from nornir_stack.tasks.maintenance.archives.status import (
     parse_archive_status,
     tar_paths,
 )
-from nornir_stack.tasks.maintenance.archives.steps import STORE
+from nornir_stack.tasks.maintenance.archives.pack_and_send import STORE
 from nornir_stack.tasks.maintenance.backup import archive_problems, backup_blockers
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
 

@@ -12,7 +12,7 @@ import pytest
 
 from nornir_stack import Node
 from nornir_stack.reports.report import Interrupted
-from nornir_stack.tasks.maintenance.archives.steps import _PACK, STATE, STORE
+from nornir_stack.tasks.maintenance.archives.pack_and_send import _PACK, STATE, STORE
 from nornir_stack.tasks.maintenance.backup import backup
 from nornir_stack.tasks.system.firewalls.open_ports import firewall
 from tests.unit.ctrl_c import CtrlC

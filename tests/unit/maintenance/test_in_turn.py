@@ -16,24 +16,24 @@ from nornir_stack import Chain, Check, Node, RefusedError, UsageError, hosts
 from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
+from nornir_stack.tasks.galera.steps.drain_and_restart import return_to_service
 from nornir_stack.tasks.galera.steps.maintenance_hooks import stop_for_update
-from nornir_stack.tasks.galera.steps.rolling import return_to_service
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import backend_status
+from nornir_stack.tasks.loadbalancer.backend_states import backend_status
 from nornir_stack.tasks.loadbalancer.maintenance_hooks import release_virtual_ip, share_virtual_ip
-from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, resume_at_boot
+from nornir_stack.tasks.maintenance.outage.resume_note import NOTE_FILE, resume_at_boot
 from nornir_stack.tasks.maintenance.patch import patch
-from nornir_stack.tasks.maintenance.patching.state import patch_state
+from nornir_stack.tasks.maintenance.patching.pending_updates import patch_state
 from nornir_stack.tasks.maintenance.patching.steps import patch_host
 from nornir_stack.tasks.maintenance.power import shutdown
 from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.maintenance.stop_machine import stop_machine
 from nornir_stack.tasks.openstack.nova.manage_nodes import drain_node
-from nornir_stack.tasks.openstack.nova.nodes.migrate import disable_node, enable_node
+from nornir_stack.tasks.openstack.nova.nodes.move_instances import disable_node, enable_node
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.status.redundancy import full_redundancy, redundant_machines
 from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import start_instances, stop_instances
-from nornir_stack.tasks.vm.hypervisor.guests import LIST_VMS
+from nornir_stack.tasks.vm.hypervisor.stop_for_reboot import LIST_VMS
 from nornir_stack.tasks.vm.settings import machine_of
 from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet

@@ -9,7 +9,7 @@ import pytest
 
 from nornir_stack.tasks.maintenance.health.collect import parse_sections
 from nornir_stack.tasks.maintenance.patch import patch
-from nornir_stack.tasks.maintenance.patching import state
+from nornir_stack.tasks.maintenance.patching import pending_updates
 from tests.unit.maintenance.test_outage import DOWN, UP, Machine, warnings
 from tests.unit.maintenance.test_patch_guards import OPENSSL, REBOOT, UPGRADE, on, two_hosts
 from tests.unit.scripted import reasons
@@ -47,7 +47,7 @@ def probe(tmp_path):
         if not is_contained:
             (process / "ns").symlink_to(f"/proc/{os.getpid()}/ns")
         (tmp_path / "var/log/dpkg.log").write_text(log)
-        script = state._PROBE.replace("/proc/", f"{tmp_path}/proc/").replace("/var/log/", f"{tmp_path}/var/log/")
+        script = pending_updates._PROBE.replace("/proc/", f"{tmp_path}/proc/").replace("/var/log/", f"{tmp_path}/var/log/")
         environment = {**os.environ, "PATH": f"{tmp_path}/programs:{os.environ['PATH']}"}
         done = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, check=True)
         return {section: text.split() for section, text in parse_sections(done.stdout).items()}

@@ -18,15 +18,15 @@ from nornir_stack.inventory.unattended_logins import LoginTrial
 from nornir_stack.reports.report import Interrupted
 from nornir_stack.tasks.ceph.health.state import CephState, cluster_state
 from nornir_stack.tasks.galera.recover import recover
-from nornir_stack.tasks.maintenance.outage import note
-from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE, UNIT, UNIT_FILE
-from nornir_stack.tasks.maintenance.outage.plan import quorum_blockers
+from nornir_stack.tasks.maintenance.outage import resume_note
+from nornir_stack.tasks.maintenance.outage.reboot_blockers import quorum_blockers
+from nornir_stack.tasks.maintenance.outage.resume_note import NOTE_FILE, UNIT, UNIT_FILE
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.resume import resume
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
 from nornir_stack.tasks.vm.door import shut_down_vms
-from nornir_stack.tasks.vm.hypervisor.guests import LIST_VMS
+from nornir_stack.tasks.vm.hypervisor.stop_for_reboot import LIST_VMS
 from tests.unit.chains.test_cluster import KV
 from tests.unit.ctrl_c import CtrlC
 from tests.unit.fleets import fleet
@@ -101,9 +101,9 @@ class Machine:
         )
         connection = SimpleNamespace(change=lambda change, **_: change(SimpleNamespace(compute=compute)))
         monkeypatch.setattr(OpenStackClient, "_connect", lambda *_: connection)
-        monkeypatch.setattr(note, "find_program", lambda: "/opt/100%/nornir-stack")
+        monkeypatch.setattr(resume_note, "find_program", lambda: "/opt/100%/nornir-stack")
         self.site.nr.config.inventory.plugin = "of the test"  # a real one would load that path
-        monkeypatch.setattr(note, "try_unattended_logins", lambda *_, **__: LoginTrial())
+        monkeypatch.setattr(resume_note, "try_unattended_logins", lambda *_, **__: LoginTrial())
         self.site.nr.config.inventory.options = {"path": "/srv/my cloud"}
         stand_in(monkeypatch, list_compute_nodes, self._list)
         stand_in(monkeypatch, cluster_state, lambda task: Node(task).result(self.ceph))
@@ -270,7 +270,7 @@ def test_a_unit_continues_after_the_boot(scripted: Script, monkeypatch: pytest.M
     machine = Machine(scripted, monkeypatch, local="" if by_ssh else "hv1")
     machine.updates["hv1"].sections["boot-id"] = "here"
     monkeypatch.setattr(
-        import_module("nornir_stack.tasks.maintenance.patching.state"), "own_boot_id", lambda: by_ssh and "here"
+        import_module("nornir_stack.tasks.maintenance.patching.pending_updates"), "own_boot_id", lambda: by_ssh and "here"
     )
     host = machine.site["hv1"]
     assert f"journalctl -u {UNIT}" in warnings(machine.site.run(patch(reboot=True)))
@@ -316,7 +316,7 @@ def test_nothing_stops_if_the_unit_could_not_log_in(scripted: Script, monkeypatc
         tried.extend(hosts)
         return LoginTrial(dict.fromkeys(hosts, "no key"))
 
-    monkeypatch.setattr(note, "try_unattended_logins", refuse)
+    monkeypatch.setattr(resume_note, "try_unattended_logins", refuse)
     assert "without an SSH agent, and then the login to ctl, " in machine.site.refusal(patch(reboot=True))
     assert set(tried) == {"ctl", *MEMBERS, "web", "net1"}
 

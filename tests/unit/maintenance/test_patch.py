@@ -14,15 +14,15 @@ from nornir_stack.tasks.galera.steps.maintenance_hooks import rejoin_problems
 from nornir_stack.tasks.loadbalancer.keepalived import VirtualIpStatus
 from nornir_stack.tasks.loadbalancer.maintenance_hooks import balancer_state, virtual_ip_blockers
 from nornir_stack.tasks.maintenance.patching import upgrade_host
-from nornir_stack.tasks.maintenance.patching.plan import (
+from nornir_stack.tasks.maintenance.patching.order_and_blockers import (
     manual_work_warnings,
     patch_blockers,
     patch_order,
     select_pending,
 )
-from nornir_stack.tasks.maintenance.patching.state import PatchState, PendingUpdates, parse_patch_state
+from nornir_stack.tasks.maintenance.patching.pending_updates import PatchState, PendingUpdates, parse_patch_state
 from nornir_stack.tasks.maintenance.patching.steps import patch_host, service_problems
-from nornir_stack.tasks.system.maintenance_hooks import RoleState
+from nornir_stack.tasks.system.hook_definition import RoleState
 from tests.unit.fleets import fleet
 from tests.unit.waiting import waiting_node
 

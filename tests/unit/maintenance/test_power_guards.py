@@ -11,7 +11,7 @@ import pytest
 from nornir_stack import Node, Status, UsageError, hosts
 from nornir_stack.tasks.galera.recover import recover
 from nornir_stack.tasks.galera.steps.shutdown import stop_member
-from nornir_stack.tasks.loadbalancer.haproxy_runtime import BackendState, HaproxyState, backend_status
+from nornir_stack.tasks.loadbalancer.backend_states import BackendState, HaproxyState, backend_status
 from nornir_stack.tasks.maintenance.power import delete_state_file, shutdown, startup
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE
 from nornir_stack.tasks.openstack.nova import capacity

@@ -7,7 +7,7 @@ import pytest
 
 from nornir_stack.tasks.maintenance.health.collect import parse_sections
 from nornir_stack.tasks.maintenance.patch import patch
-from nornir_stack.tasks.maintenance.patching import state
+from nornir_stack.tasks.maintenance.patching import pending_updates
 from nornir_stack.tasks.maintenance.patching.restarts import Restart, parse_restarts
 from nornir_stack.tasks.system.software import apt
 from tests.unit.maintenance.test_in_turn import Machines, turn
@@ -55,7 +55,7 @@ def run_with_apt(tmp_path):
 
 
 def test_the_scripts_of_a_package_tell_what_it_restarts(run_with_apt):
-    sections = parse_sections(run_with_apt("sh", "-c", state._PROBE))
+    sections = parse_sections(run_with_apt("sh", "-c", pending_updates._PROBE))
     found = parse_restarts(sections["restarts"], ["ovs-vswitchd.service", "apache2.service", "cron.service"])
     assert found == (Restart(("switch", "switch-common"), ("ovs-vswitchd",)),)
 

@@ -7,7 +7,7 @@ import pytest
 
 from nornir_stack.tasks.ceph.health.state import READ_STATE
 from nornir_stack.tasks.maintenance import check_health
-from nornir_stack.tasks.maintenance.archives.steps import transfer_address
+from nornir_stack.tasks.maintenance.archives.pack_and_send import transfer_address
 from nornir_stack.tasks.maintenance.limit_logs import get_rotations
 from tests import ROOT
 from tests.unit.fleets import fleet

@@ -8,9 +8,8 @@ from nornir.core.inventory import Defaults, Group, Groups, Host, Hosts, Inventor
 from ruamel.yaml import YAML
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.tasks.monitoring.prometheus import CONFIG, find_config
+from nornir_stack.tasks.monitoring.prometheus import CONFIG, describe_targets, find_config
 from nornir_stack.tasks.monitoring.server.prometheus_config import JOB, add_entries, list_targets, render_targets
-from nornir_stack.tasks.monitoring.targets import describe_targets
 from nornir_stack.tasks.system.metrics.clients import metrics_clients
 
 # Debian's file has comments only below `rule_files`, and lists with different indentations.

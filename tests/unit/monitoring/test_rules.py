@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
-from nornir_stack.cli import registry
+from nornir_stack.cli import find_tasks
 from nornir_stack.cli.options.parser import build
 from nornir_stack.secret import Secret
 from nornir_stack.tasks.monitoring.alertmanager import ALERTMANAGER, render_config
@@ -33,7 +33,7 @@ def test_an_alert_says_what_helps(name: str) -> None:
     assert re.match(r"(Cloud|(Cluster )?\{\{ \$labels\.\w+ \}\}): .+\.$", alert["annotations"]["summary"])
     words = _LABEL.sub("db1", alert["annotations"]["command"]).split()
     assert words[0] == "nornir-stack"
-    assert callable(registry.find(build().parse_args(words[1:]).name).load())
+    assert callable(find_tasks.find(build().parse_args(words[1:]).name).load())
 
 
 def test_alertmanager_gets_the_receivers_of_the_inventory() -> None:

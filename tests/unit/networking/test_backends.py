@@ -19,7 +19,7 @@ from nornir_stack.errors import RefusedError
 from nornir_stack.node import Node
 from nornir_stack.settings import Device
 from nornir_stack.tasks.networking.backends import ifcfg, ifupdown, interfaces_file, netplan, networkd, networkmanager
-from nornir_stack.tasks.networking.backends.registry import BACKENDS
+from nornir_stack.tasks.networking.backends.choose_backend import BACKENDS
 from nornir_stack.tasks.networking.link_settings import Route
 from nornir_stack.tasks.networking.links import render_files
 from nornir_stack.tasks.networking.planning.dns import DnsConfig

@@ -10,12 +10,13 @@ import pytest
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.tasks.networking.backends import ifupdown
-from nornir_stack.tasks.networking.backends.registry import BACKENDS
-from nornir_stack.tasks.networking.devices import bonds, vlans
+from nornir_stack.tasks.networking.backends.choose_backend import BACKENDS
+from nornir_stack.tasks.networking.devices import bond_mode as bonds
+from nornir_stack.tasks.networking.devices import changed_vlans
 from nornir_stack.tasks.networking.devices import ovs_ports as ovs
 from nornir_stack.tasks.networking.devices.ovs_database import BridgeState, PortState
 from nornir_stack.tasks.networking.links import apply_commands, rollback_commands
-from nornir_stack.tasks.networking.planning.diff import problems
+from nornir_stack.tasks.networking.planning.drift import problems
 from nornir_stack.tasks.networking.planning.link_order import with_bridge_macs, with_implicit_links
 from nornir_stack.tasks.networking.state.applied_state import (
     AppliedState,
@@ -192,7 +193,7 @@ def test_a_vlan_with_another_number_or_parent_is_recreated() -> None:
         data = LinkState("data", "vlan", up=True, master="br0", parent=over, vlan=number)
         return NetworkState(links={**cards, "br0": bridge, "data": data}, link_files={"netdev br0": ""})
 
-    assert vlans.apply_commands(wanted, seen("eth2", 173)) == []
+    assert changed_vlans.apply_commands(wanted, seen("eth2", 173)) == []
     for over, number in (("eth2", 172), ("eth3", 173)):
         now = seen(over, number)
         assert problems(wanted, now) == [f"data: VLAN {number} on {over}, not VLAN 173 on eth2"]

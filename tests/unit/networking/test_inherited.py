@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from nornir_stack.tasks.networking.backends.registry import BACKENDS
+from nornir_stack.tasks.networking.backends.choose_backend import BACKENDS
 from nornir_stack.tasks.networking.links import render_files
 from nornir_stack.tasks.networking.planning.link_order import with_implicit_links
-from nornir_stack.tasks.networking.planning.validation import networking_problems
+from nornir_stack.tasks.networking.planning.settings_problems import networking_problems
 from nornir_stack.tasks.networking.state.applied_state import APPLIED_STATE_FILE, AppliedState, parse_applied_state
 from nornir_stack.tasks.networking.state.inherited import (
     KEPT,

@@ -93,7 +93,7 @@ def test_the_management_address_is_not_removed(
 
 def test_a_deployment_asks_the_guards_before_a_change(hosts: Hosts, monkeypatch: pytest.MonkeyPatch) -> None:
     check = Check(lambda task: Node(task).result(), lambda _: ["db2 is down."], all_hosts)
-    monkeypatch.setattr("nornir_stack.execution.checks.guard_checks", lambda *_, **__: [check])
+    monkeypatch.setattr("nornir_stack.execution.stage_checks.guard_checks", lambda *_, **__: [check])
     site, _ = hosts.create(ETH1_DECLARED, observation(ETH0, ETH1))
     assert "db2 is down" in site.refusal(configure_links)
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from nornir_stack.errors import RefusedError
-from nornir_stack.tasks.networking.backends.registry import BACKENDS, active_backends, choose_backend
+from nornir_stack.tasks.networking.backends.choose_backend import BACKENDS, active_backends, choose_backend
 from nornir_stack.tasks.networking.links import render_files
 from nornir_stack.tasks.networking.planning.dns import DnsConfig
 from nornir_stack.tasks.networking.planning.link_order import with_implicit_links

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.networking.backends import ifupdown
-from nornir_stack.tasks.networking.devices import ovs_bridge, vlans
+from nornir_stack.tasks.networking.devices import changed_vlans, ovs_bridge
 from tests.unit.script_shell import Shell
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ def test_ifenslave_does_not_touch_a_running_bond(shell: Shell) -> None:
 
 def test_a_vlan_is_made_again_on_its_parent(shell: Shell) -> None:
     """The parent is not deleted."""
-    assert shell.run(shell.move(vlans._RECREATE, "/sys/class"), "lan", "eth1", "5").returncode == 0
+    assert shell.run(shell.move(changed_vlans._RECREATE, "/sys/class"), "lan", "eth1", "5").returncode == 0
     assert shell.calls("") == ["ip link delete dev lan", "ip link add link eth1 name lan type vlan id 5"]
 
 

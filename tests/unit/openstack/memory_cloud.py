@@ -15,7 +15,7 @@ from urllib.parse import parse_qsl, urlsplit
 from openstack.exceptions import DuplicateResource
 
 from nornir_stack import ApiError, ConnectError
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from tests.unit.openstack.pretend_cloud import State, number
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ import pytest
 from nornir_stack.errors import TimedOutError
 from nornir_stack.tasks.openstack.nova import create_instances as instances
 from nornir_stack.tasks.openstack.nova.instances.instance_plan import InstanceState
-from nornir_stack.tasks.openstack.nova.nodes import migrate as moving
+from nornir_stack.tasks.openstack.nova.nodes import move_instances as moving
 from nornir_stack.tasks.openstack.octavia import load_balancers as load_balancer
 from nornir_stack.tasks.openstack.octavia.plan import LoadBalancerState
 from tests.unit.waiting import waiting_node

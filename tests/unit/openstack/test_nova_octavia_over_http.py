@@ -16,8 +16,8 @@ from nornir_stack.tasks.maintenance.stopped_instances import list_instance_hosts
 from nornir_stack.tasks.openstack.neutron import projects_and_quotas as projects
 from nornir_stack.tasks.openstack.nova.manage_nodes import drain_node
 from nornir_stack.tasks.openstack.nova.nodes.deregister import deregister_node
-from nornir_stack.tasks.openstack.nova.nodes.migrate import clear_forced_down, enable_node, evacuate_instances
-from nornir_stack.tasks.openstack.nova.nodes.node_rules import EvacuationApproval
+from nornir_stack.tasks.openstack.nova.nodes.drain_evacuate_blockers import EvacuationApproval
+from nornir_stack.tasks.openstack.nova.nodes.move_instances import clear_forced_down, enable_node, evacuate_instances
 from nornir_stack.tasks.openstack.octavia.load_balancers import deploy_load_balancers, load_balancer
 from nornir_stack.tasks.openstack.upkeep.instance_history import list_stopped_again
 from nornir_stack.tasks.openstack.upkeep.stop_and_start_instances import plan_nodes

@@ -11,8 +11,8 @@ import nornir_stack
 from nornir_stack import Secret, all_hosts, chain, hosts
 from nornir_stack.tasks.ceph.users.clients import keyring_path
 from nornir_stack.tasks.keys.master_secret import next_secret
-from nornir_stack.tasks.openstack.ceph.users import SERVICES_IN_CEPH, current_user, libvirt_secret
-from nornir_stack.tasks.openstack.ceph_access import attachments, libvirt_keys, old_users
+from nornir_stack.tasks.openstack.ceph.user_names import SERVICES_IN_CEPH, current_user, libvirt_secret
+from nornir_stack.tasks.openstack.ceph_access import libvirt_keys, move_attachments, old_users
 from nornir_stack.tasks.openstack.services import cinder, glance, nova
 from nornir_stack.tasks.openstack.topology import get_topology
 from tests.unit.cli.clouds import init_cloud
@@ -48,8 +48,8 @@ class Cloud:
         for label in ("look for keys of Ceph", "compare the key of", "find the definitions", "read the disks"):
             self.host.answer(label)
         self.host.answer("list the clients of the monitor", "[]")
-        monkeypatch.setattr(attachments, "query_as_service", lambda *_: self.rows)
-        monkeypatch.setattr(attachments, "change_as_service", self._update)
+        monkeypatch.setattr(move_attachments, "query_as_service", lambda *_: self.rows)
+        monkeypatch.setattr(move_attachments, "change_as_service", self._update)
 
     def _list_users(self, _):
         return json.dumps({"auth_dump": [{"entity": f"client.{user}", "key": f"the-key-of-{user}"} for user in self.users]})

@@ -9,9 +9,9 @@ from cryptography import x509
 
 from nornir_stack import Node, Secret, chain, hosts
 from nornir_stack.tasks.keys.master_secret import next_secret
-from nornir_stack.tasks.openstack.rabbitmq.authority import replace_authority
-from nornir_stack.tasks.openstack.security import certificates
-from nornir_stack.tasks.openstack.security.certificates import ERLANG_AUTHORITY, ERLANG_CERTIFICATE
+from nornir_stack.tasks.openstack.rabbitmq.replace_ca import replace_authority
+from nornir_stack.tasks.openstack.security import install_certificates
+from nornir_stack.tasks.openstack.security.install_certificates import ERLANG_AUTHORITY, ERLANG_CERTIFICATE
 from nornir_stack.tasks.openstack.topology import CONTROLLER
 from tests.unit.fleets import fleet
 from tests.unit.scripted import Reply, reasons
@@ -27,14 +27,14 @@ replace = chain("authority", hosts=CONTROLLER)(replace_authority)
 
 def write_certificates(task):
     node = Node(task)
-    certificates.write_rabbitmq_certificates(node)
+    install_certificates.write_rabbitmq_certificates(node)
     return node.result()
 
 
 @pytest.fixture
 def site(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
     """Return two members with the certificates of the first secret, and a new controller. The inventory has the next secret."""
-    monkeypatch.setattr(certificates, "write_service_certificate", lambda *_, **__: None)
+    monkeypatch.setattr(install_certificates, "write_service_certificate", lambda *_, **__: None)
     settings, names = {"secret": Secret(literal=MASTER)}, [*MEMBERS, "c3"]
     site = scripted(fleet({"controller": names}, {name: {"openstack": settings} for name in names}))
     assert reasons(site.run(write_certificates, limit=hosts(*MEMBERS))) == ""

@@ -23,10 +23,10 @@ from nornir_stack.tasks.openstack.services.nova import compute_configuration
 from nornir_stack.tasks.openstack.services.registry import SERVICES
 from nornir_stack.tasks.openstack.settings import OpenStackSettings
 from nornir_stack.tasks.openstack.topology import controller_settings, get_topology
-from nornir_stack.tasks.vm.guest.declared_sizes import reserved_memory
+from nornir_stack.tasks.vm.guest.declared_disks import reserved_memory
 
 if TYPE_CHECKING:
-    from nornir_stack.tasks.openstack.services.service import Files
+    from nornir_stack.tasks.openstack.services.service_definition import Files
     from nornir_stack.tasks.openstack.topology import Topology
 
 OWN = {

@@ -18,7 +18,7 @@ from nornir_stack.connections import tempest_worker
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.declared.nova_settings import GlanceImage
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes
-from nornir_stack.tasks.openstack.verification import configuration
+from nornir_stack.tasks.openstack.verification import tempest_conf
 from nornir_stack.tasks.openstack.verification.features import CloudFeatures, Guest, PublicNetwork
 from nornir_stack.tasks.openstack.verification.leftovers import remove_leftovers
 from nornir_stack.tasks.openstack.verification.suites import interop_tags, outcome_problems, select_tests, selection_remedy
@@ -62,8 +62,8 @@ def test_tempest_fails_without_a_cloud(monkeypatch: pytest.MonkeyPatch, tmp_path
         listed = str(tests)
         assert [tag for tag in interop_tags() if tag not in listed] == []
         features = CloudFeatures(keystone=f"http://127.0.0.1:{port}/v3", region="r", login=LOGIN)
-        options = configuration.general_options(features, tempest.folder, "")
-        tempest.configure({"tempest.conf": configuration.format_options(options)}, identities=())
+        options = tempest_conf.general_options(features, tempest.folder, "")
+        tempest.configure({"tempest.conf": tempest_conf.format_options(options)}, identities=())
         tempest.run("identity", tests["identity"], Secret(literal="costs-$5"))
         outcomes = tempest.read_outcomes("identity")
         assert sorted(outcome.test for outcome in outcomes) == sorted(tests["identity"])
@@ -86,7 +86,7 @@ def test_a_run_without_a_passed_test_fails() -> None:
 @pytest.mark.parametrize(("free", "is_used"), [(19, False), (20, True)])
 def test_users_keep_the_last_public_addresses(free: int, is_used: bool) -> None:
     features = CloudFeatures(keystone="", region="", login=LOGIN, public_network=PublicNetwork("the-id", "public", free))
-    assert ("the-id" in configuration.format_options(configuration.general_options(features, Path(), ""))) is is_used
+    assert ("the-id" in tempest_conf.format_options(tempest_conf.general_options(features, Path(), ""))) is is_used
 
 
 def test_too_little_room_is_announced() -> None:
@@ -129,7 +129,7 @@ def test_scenarios_upload_only_a_usable_file(tmp_path: Path) -> None:
 )
 def test_a_command_in_an_instance_ends_with_its_shell(command: str, exit_code: int, output: str) -> None:
     """Python waits for the end of both pipes, as OpenSSH does."""
-    argv = ["bash", "-c", f"{configuration.SHELL_PROLOGUE} {command}"]
+    argv = ["bash", "-c", f"{tempest_conf.SHELL_PROLOGUE} {command}"]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=20, check=False)
     assert (done.returncode, done.stdout) == (exit_code, output)
 
@@ -204,7 +204,7 @@ def test_the_projects_of_another_tempest_stay(scripted: Script, cloud: MemoryClo
 def test_tempest_names_its_projects_with_our_prefix(tmp_path: Path) -> None:
     """The real Tempest creates a project. Only its login and its client for Keystone are replaced."""
     features = CloudFeatures(keystone="", region="r", login=LOGIN)
-    (tmp_path / "tempest.conf").write_text(configuration.format_options(configuration.general_options(features, tmp_path, "")))
+    (tmp_path / "tempest.conf").write_text(tempest_conf.format_options(tempest_conf.general_options(features, tmp_path, "")))
     (tmp_path / "plan.json").write_text('{"tests": [], "names": {}}')
     argv = [sys.executable, "-I", "-c", CREATE_PROJECT, tempest_worker.__file__]
     environment = {"TEMPEST_CONFIG_DIR": str(tmp_path)}

@@ -10,10 +10,10 @@ from nornir.core.task import AggregatedResult
 from rich.console import Console
 
 from nornir_stack.errors import UsageError
-from nornir_stack.reports.formatting import color_diff
 from nornir_stack.reports.html import render_fragment, render_page
 from nornir_stack.reports.report import Report, print_report
 from nornir_stack.reports.summary import summary_line
+from nornir_stack.reports.symbols_and_colors import color_diff
 from nornir_stack.reports.value_tables import value_rows
 from nornir_stack.results.report_data import Attempt, HostReport, StageReport, TaskReport
 from nornir_stack.results.status import Status

@@ -22,7 +22,7 @@ from nornir_stack.tasks import site
 from nornir_stack.tasks.galera.comparison.compare import Comparison, Difference
 from nornir_stack.tasks.galera.list_backups import local_backups
 from nornir_stack.tasks.keys.master_secret import RECORD, next_secret
-from nornir_stack.tasks.openstack.backups.checks import silent_host_warnings
+from nornir_stack.tasks.openstack.backups.backup_blockers import silent_host_warnings
 from nornir_stack.tasks.openstack.backups.resources import compute_ids
 from nornir_stack.tasks.site.backup import silent_host_blockers
 from nornir_stack.tasks.site.backups.catalog import parse_manifest
@@ -72,7 +72,7 @@ BUCKET = {
 @pytest.fixture
 def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> NewCloud:
     """Return a function that creates a running cloud. Each command that saves a part adds it to the store."""
-    module = import_module("nornir_stack.tasks.galera.backups.embedded")
+    module = import_module("nornir_stack.tasks.galera.backups.in_cloud_backup")
     plan = SimpleNamespace(member="control1", label=f"{NEW.label}-full", origin=NEW.origin)
     members = {"control1": SimpleNamespace(position=SimpleNamespace(uuid=NEW.timeline))}
     galera = Chain("take backup", Stage("back up", [note_task("mariadb-backup")], hosts("control1")))
@@ -106,7 +106,9 @@ def saved_manifest(cloud: SavedCloud, manager: str = "host1") -> Any:
 def test_members_that_differ_are_named(new_cloud: NewCloud, monkeypatch, others, exit_code) -> None:
     """The backup is stored in any case. It fails unless its member agrees with the majority."""
     comparison = Comparison([Difference("nova.instances", ("rows",), (("control1", *others), ("control2",)))])
-    monkeypatch.setattr(import_module("nornir_stack.tasks.galera.backups.embedded"), "compare", lambda *_, **__: comparison)
+    monkeypatch.setattr(
+        import_module("nornir_stack.tasks.galera.backups.in_cloud_backup"), "compare", lambda *_, **__: comparison
+    )
     cloud = new_cloud(host="vault")
     assert cloud.site.run(site.backup()).exit_code == exit_code
     assert saved_manifest(cloud)

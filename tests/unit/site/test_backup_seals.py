@@ -9,7 +9,7 @@ import pytest
 from nornir_stack import Secret
 from nornir_stack.tasks.keys.master_secret import derive, derive_all, derive_lasting, next_secret
 from nornir_stack.tasks.site.backups.catalog import choose_backup, parse_backups
-from nornir_stack.tasks.site.backups.copies import signs_of_a_copy
+from nornir_stack.tasks.site.backups.detect_copy import signs_of_a_copy
 from nornir_stack.tasks.site.backups.expiry import expired_backups
 from nornir_stack.tasks.site.settings import BackupSettings
 from nornir_stack.tasks.storage.door import LABEL_TIME

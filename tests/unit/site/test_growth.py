@@ -12,9 +12,9 @@ import pytest
 import nornir_stack
 from nornir_stack import Node, Survey, TimedOutError, UsageError, hosts
 from nornir_stack.inventory.schedule_settings import ScheduleData
-from nornir_stack.scheduler.jobs import fitting_jobs
+from nornir_stack.scheduler.jobs_and_times import fitting_jobs
 from nornir_stack.tasks import loadbalancer, monitoring, site
-from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE
+from nornir_stack.tasks.maintenance.outage.resume_note import NOTE_FILE
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.installation.preflight import growth_blockers
@@ -26,7 +26,7 @@ from nornir_stack.tasks.openstack.services.neutron import ovn_connections
 from nornir_stack.tasks.openstack.status.apis import ApiAnswer, check_apis
 from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
 from nornir_stack.tasks.openstack.status.redundancy import HostParts, host_parts, list_parts
-from nornir_stack.tasks.openstack.status.verdict import Part, describe_cloud, part_problems
+from nornir_stack.tasks.openstack.status.status_headline import Part, describe_cloud, part_problems
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, Ring, RingState, SwiftLayout, growth_source, handoff_warnings
 from nornir_stack.tasks.openstack.topology import get_topology
 from nornir_stack.tasks.site.status import status

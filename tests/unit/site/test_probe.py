@@ -12,7 +12,7 @@ import pytest
 from nornir_stack import ApiError
 from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.inventory.common_keys import ScheduleData
-from nornir_stack.scheduler.jobs import fitting_jobs
+from nornir_stack.scheduler.jobs_and_times import fitting_jobs
 from nornir_stack.tasks.site.probe import probe
 from tests.unit.maintenance.models import stand_in
 from tests.unit.scripted import reasons

@@ -12,10 +12,10 @@ import pytest
 
 from nornir_stack import Check, Node, RefusedError, UsageError, bind, hosts
 from nornir_stack.tasks.ceph.replace import replace_host
-from nornir_stack.tasks.galera.steps.rolling import return_to_service
+from nornir_stack.tasks.galera.steps.drain_and_restart import return_to_service
 from nornir_stack.tasks.openstack.nova.manage_nodes import add_node
-from nornir_stack.tasks.openstack.nova.nodes.identity import has_identity
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, NodeInstance, list_compute_nodes
+from nornir_stack.tasks.openstack.nova.nodes.node_uuid import has_identity
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_ID
 from nornir_stack.tasks.openstack.status.redundancy import full_redundancy
 from nornir_stack.tasks.openstack.upkeep import stop_and_start_instances as instances

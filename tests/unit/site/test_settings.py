@@ -9,7 +9,7 @@ import pytest
 from nornir_stack.cli.main import main
 from nornir_stack.inventory import load
 from nornir_stack.inventory.schedule_settings import ScheduleData
-from nornir_stack.scheduler.jobs import fitting_jobs
+from nornir_stack.scheduler.jobs_and_times import fitting_jobs
 from nornir_stack.tasks.maintenance.health.check_definition import Context, Readings
 from nornir_stack.tasks.maintenance.health.checks.cloud_backup import cloud_backup_problems, parse_last_backup
 from nornir_stack.tasks.maintenance.health.trends import DAY

@@ -12,7 +12,7 @@ from nornir_stack import Chain, MemberState, Node, Stage, hosts
 from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.tasks.ceph.door import CephState, ceph_state
 from nornir_stack.tasks.maintenance.health.checks.instances import INSTANCES_FILE
-from nornir_stack.tasks.maintenance.outage.note import NOTE_FILE
+from nornir_stack.tasks.maintenance.outage.resume_note import NOTE_FILE
 from nornir_stack.tasks.maintenance.service_state import STATE_FILE
 from nornir_stack.tasks.openstack.door import RESTORE_MARKER
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import ovn_state

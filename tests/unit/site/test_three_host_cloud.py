@@ -13,8 +13,8 @@ from nornir.core.inventory import Group
 
 import nornir_stack
 from nornir_stack import ConnectError, Node, Secret, connections, secret
-from nornir_stack.connections import open_jump_shell, routes
-from nornir_stack.connections.routes import find_jump_hosts
+from nornir_stack.connections import jump_hosts, open_jump_shell
+from nornir_stack.connections.jump_hosts import find_jump_hosts
 from nornir_stack.tasks.loadbalancer.keepalived_config import find_pair, render_keepalived
 from nornir_stack.tasks.monitoring.server.prometheus_config import list_targets
 from nornir_stack.tasks.openstack.audit.reachable_ports import _INSTANCES, Position, Target, judge
@@ -41,7 +41,7 @@ API = ("172.16.99.10", 5000)
 @pytest.fixture
 def nr(monkeypatch: pytest.MonkeyPatch, tmp_path_factory) -> Nornir:
     """Open the inventory on a fourth computer in the LAN."""
-    monkeypatch.setattr(routes, "_own_address", lambda _: IPv4Address("192.168.1.50"))
+    monkeypatch.setattr(jump_hosts, "_own_address", lambda _: IPv4Address("192.168.1.50"))
     monkeypatch.setitem(secret._RESOLVERS, "file", lambda _: "kq3Zp8Lw-Zx81kd-02mfQpw7A-vT5n")
     return nornir_stack.open(write_cloud(tmp_path_factory.mktemp("inventory"), THREE_MACHINES))
 
@@ -73,7 +73,7 @@ def test_each_machine_leads_to_the_apis_but_only_one_to_its_vm(nr: Nornir, addre
 
 
 def test_a_machine_itself_needs_no_jump_host(nr: Nornir, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(routes, "_own_address", lambda _: IPv4Address("172.16.99.2"))
+    monkeypatch.setattr(jump_hosts, "_own_address", lambda _: IPv4Address("172.16.99.2"))
     assert name_jump_hosts(nr, API[0]) == []
 
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import nornir_stack
 from nornir_stack import Node
+from nornir_stack.tasks.openstack.status.broken_services import host_services
 from nornir_stack.tasks.openstack.status.broken_units import BrokenUnits
-from nornir_stack.tasks.openstack.status.services import host_services
 from tests import ROOT
 from tests.unit.maintenance.models import stand_in
 

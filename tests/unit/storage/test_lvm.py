@@ -11,7 +11,7 @@ from nornir_stack.errors import RefusedError
 from nornir_stack.settings import Size
 from nornir_stack.tasks.storage.lvm import _PROBE
 from nornir_stack.tasks.storage.lvm_plan import LvmState, LvmStep, parse_lvm, plan_logical_volume, plan_volume_group
-from nornir_stack.tasks.system.disks.state import Disk, Signature
+from nornir_stack.tasks.system.disks.read_disk import Disk, Signature
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -12,10 +12,10 @@ from nornir_stack.chains.chain import Chain
 from nornir_stack.errors import RefusedError
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.selection.selectors import all_hosts
-from nornir_stack.tasks.system.disks import fstab, state
+from nornir_stack.tasks.system.disks import fstab, read_disk
 from nornir_stack.tasks.system.disks.data_disk import data_disk
-from nornir_stack.tasks.system.disks.plan import DesiredDisk, DiskStep, fstab_entry, plan_disk
-from nornir_stack.tasks.system.disks.state import Disk, MountState, Partition, Signature, parse_disk, partition_path
+from nornir_stack.tasks.system.disks.data_disk_plan import DesiredDisk, DiskStep, fstab_entry, plan_disk
+from nornir_stack.tasks.system.disks.read_disk import Disk, MountState, Partition, Signature, parse_disk, partition_path
 from tests import CASES_DIR
 from tests.unit.system.cases import cases
 from tests.unit.system.disks import disk as probed_disk
@@ -138,7 +138,7 @@ def test_a_disk_on_the_network(tmp_path: Path) -> None:
         folder.mkdir(parents=True)
     (volume / "slaves/sda").symlink_to(remote)
     (session / "targetname").write_text("iqn\n")
-    function = state._PROBE[state._PROBE.index("lost=\n") : state._PROBE.index("sample() {")]
+    function = read_disk._PROBE[read_disk._PROBE.index("lost=\n") : read_disk._PROBE.index("sample() {")]
     function = function.replace("/sys/class", str(tmp_path))
     for path, session_state, read, printed in (
         (remote, "LOGGED_IN", "true", "network=1\n"),

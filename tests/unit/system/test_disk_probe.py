@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.system.disks import state
+from nornir_stack.tasks.system.disks import read_disk
 from tests.unit.script_shell import Shell
 
 if TYPE_CHECKING:
@@ -27,9 +27,9 @@ def shell(tmp_path: Path) -> Shell:
     return shell
 
 
-def probe(shell: Shell) -> tuple[state.Disk, state.MountState]:
-    script = shell.move(state._PROBE, "/sys/dev", "/sys/class").replace("[ -b ", "[ -f ")
-    return state.parse_disk(shell.run(script, "/vdb", "/data").stdout, "/data")
+def probe(shell: Shell) -> tuple[read_disk.Disk, read_disk.MountState]:
+    script = shell.move(read_disk._PROBE, "/sys/dev", "/sys/class").replace("[ -b ", "[ -f ")
+    return read_disk.parse_disk(shell.run(script, "/vdb", "/data").stdout, "/data")
 
 
 @pytest.mark.parametrize("offset", [0, (1 << 20) - 1, SIZE // 2, SIZE - 1])

@@ -4,7 +4,7 @@ import pytest
 
 from nornir_stack import Chain, Node, Secret, Stage, all_hosts, bind
 from nornir_stack.tasks import system
-from nornir_stack.tasks.system.people.accounts import FORMER_USERS
+from nornir_stack.tasks.system.people.read_accounts import FORMER_USERS
 from tests.unit.fleets import fleet
 from tests.unit.scripted import reasons
 from tests.unit.system.test_files_guards import KEYS_FILE, NEW_KEY, OLD_KEY, USER, answer_logins, list_verdicts

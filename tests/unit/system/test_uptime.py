@@ -5,7 +5,7 @@ from itertools import chain, count, repeat
 import pytest
 
 from nornir_stack import Node, bind
-from nornir_stack.changes.gate import ChangeGate
+from nornir_stack.changes.dry_run_gate import ChangeGate
 from nornir_stack.tasks.system.systemd import services
 from nornir_stack.tasks.system.systemd.services import one_uptime_check, reload_service, restart_service, service
 from tests.unit.fleets import fleet

@@ -23,8 +23,8 @@ from nornir_stack.tasks.vm.hotplug import attach_disk, detach_nic
 from nornir_stack.tasks.vm.images import image, image_files
 from nornir_stack.tasks.vm.libvirt_xml.domain import disk_paths
 from nornir_stack.tasks.vm.lifecycle import _is_running, delete, extra_state, read_domains, start, stop
-from nornir_stack.tasks.vm.migration.copy import start_on_target
 from nornir_stack.tasks.vm.migration.live import finish_migration
+from nornir_stack.tasks.vm.migration.offline_copy import start_on_target
 from nornir_stack.tasks.vm.settings import Image
 from nornir_stack.tasks.vm.teardown import find_managed
 from tests.unit.vm.conftest import POOL, create_volume, disk_xml, vm_xml

@@ -103,7 +103,7 @@ def test_a_controller_stops_only_while_the_others_work(  # noqa: PLR0917  a tabl
 ) -> None:
     """RabbitMQ and OVN would lose their majority. The only controller of a cloud has none to lose."""
     guard = Check(lambda task: Node(task).result(), lambda _: ["another member is down"], HV1)
-    monkeypatch.setattr("nornir_stack.execution.checks.guard_checks", lambda *_, **__: [guard])
+    monkeypatch.setattr("nornir_stack.execution.stage_checks.guard_checks", lambda *_, **__: [guard])
     for name in controllers:
         site.nr.inventory.hosts[name].groups.append(Group("controller"))
     hv1.add_vm()

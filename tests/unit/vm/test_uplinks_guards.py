@@ -150,7 +150,7 @@ def test_the_guards_stop_only_a_change(site: Site, monkeypatch: pytest.MonkeyPat
     """A deployment must pass the hosts that are as declared, to repair the cluster behind them."""
     problems = ["db2 is down."]
     check = Check(lambda task: Node(task).result(), lambda _: problems, HV1)
-    monkeypatch.setattr("nornir_stack.execution.checks.guard_checks", lambda *_, **__: [check])
+    monkeypatch.setattr("nornir_stack.execution.stage_checks.guard_checks", lambda *_, **__: [check])
     host = site["hv1"]
     Kernel(host)
     assert "db2 is down" in site.refusal(deploy_uplinks(), limit="hv1")

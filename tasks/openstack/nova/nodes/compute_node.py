@@ -12,17 +12,17 @@ from nornir_stack.tasks.ceph.door import derive_ceph_key, install_ceph_client
 from nornir_stack.tasks.openstack.ceph_access.libvirt_keys import set_libvirt_keys
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
-from nornir_stack.tasks.openstack.config.declared import with_declared_text
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
+from nornir_stack.tasks.openstack.config.operator_options import with_declared_text
 from nornir_stack.tasks.openstack.existing.network_driver import require_node_driver
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.nova.nodes.guest_volumes import ignore_guest_volumes
-from nornir_stack.tasks.openstack.nova.nodes.memory import memory_to_reserve
 from nornir_stack.tasks.openstack.nova.nodes.migration_access import migration_access
-from nornir_stack.tasks.openstack.security.certificates import write_qemu_certificates
+from nornir_stack.tasks.openstack.nova.nodes.reserved_memory import memory_to_reserve
+from nornir_stack.tasks.openstack.security.install_certificates import write_qemu_certificates
 from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
-from nornir_stack.tasks.openstack.services.service import Files
+from nornir_stack.tasks.openstack.services.service_definition import Files
 from nornir_stack.tasks.openstack.services.topology_values import CephStorage
 from nornir_stack.tasks.openstack.topology import address_of, get_topology
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT, HypervisorSettings

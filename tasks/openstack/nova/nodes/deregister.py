@@ -7,7 +7,7 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, OpenStackClient, RefusedError, refuse
 from nornir_stack.tasks import system
-from nornir_stack.tasks.openstack.nova.nodes.node_rules import orphan_allocations_blocker, removal_blockers
+from nornir_stack.tasks.openstack.nova.nodes.drain_evacuate_blockers import orphan_allocations_blocker, removal_blockers
 from nornir_stack.tasks.openstack.nova.nodes.node_status import get_json, raise_for_status, read_compute_nodes
 from nornir_stack.tasks.openstack.services.neutron import OVN_HOST, OVN_METADATA_AGENT, OVS_AGENT
 from nornir_stack.tasks.openstack.topology import CONTROLLER, NETWORK

@@ -9,7 +9,7 @@ from nornir_stack.tasks.openstack.keystone.node_users import delete_node_user, r
 from nornir_stack.tasks.openstack.rabbitmq.cluster import rabbitmq_state
 from nornir_stack.tasks.openstack.rabbitmq.user import delete_node_account, rabbitmq
 from nornir_stack.tasks.openstack.security.node_policies import node_policies
-from nornir_stack.tasks.openstack.services.accounts import node_account
+from nornir_stack.tasks.openstack.services.account_names import node_account
 from nornir_stack.tasks.openstack.services.nova import NOVA_CONF
 from nornir_stack.tasks.openstack.topology import CONTROLLER, LIMITED_NODES, is_own_cloud
 

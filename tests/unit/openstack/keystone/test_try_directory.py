@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from nornir_stack.tasks.openstack.keystone.directory import _TRY_DIRECTORY
+from nornir_stack.tasks.openstack.keystone.try_directory import _TRY_DIRECTORY
 
 ENABLED = "(!(nsAccountLock=TRUE))"
 USERS = ("uid=keystone,o=test", "uid=erika,o=test")

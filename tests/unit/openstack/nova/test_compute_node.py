@@ -17,7 +17,7 @@ from nornir_stack.tasks.keys.certificate_authority import certificate_names
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.nodes.guest_volumes import LVM_FILE, RULE_FILE
 from nornir_stack.tasks.openstack.nova.nodes.migration_access import FOLDER, migration_access
-from nornir_stack.tasks.openstack.security.certificates import RABBITMQ_CERTIFICATE, write_rabbitmq_certificates
+from nornir_stack.tasks.openstack.security.install_certificates import RABBITMQ_CERTIFICATE, write_rabbitmq_certificates
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, NOVA_CONF, RESUME
 from nornir_stack.tasks.system.systemd.services import restart_service
 from tests.unit.openstack.cloud_hosts import ADDRESSES, COMPUTE_STATE, VIRTUAL_IP_STATE, cloud_fleet, run_script, unit_changes

@@ -14,8 +14,8 @@ from ruamel.yaml import YAML
 
 from nornir_stack import Chain, Stage, bind, role, settings_of
 from nornir_stack.cli.inventory.sync import format_drift
-from nornir_stack.connections import login_parameters, routes
-from nornir_stack.connections.routes import find_jump_hosts
+from nornir_stack.connections import jump_hosts, login_parameters
+from nornir_stack.connections.jump_hosts import find_jump_hosts
 from nornir_stack.inventory import load
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_DB
@@ -75,13 +75,13 @@ def inventory(folder: Path, hosts: dict[str, Any]) -> LoadedInventory:
 
 def test_an_instance_needs_no_hostname(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Other members reach it at its own address, and this machine at its floating IP or through another instance."""
-    monkeypatch.setattr(routes, "_own_address", lambda _: None)
+    monkeypatch.setattr(jump_hosts, "_own_address", lambda _: None)
     found = inventory(tmp_path, HOSTS).require().inventory
     db1, db2 = found.hosts["db1"], found.hosts["db2"]
     assert [login_parameters(host, "ssh")["hostname"] for host in (db1, db2)] == ["203.0.113.101", "10.1.0.12"]
     assert [str(settings_of(host, Galera).address) for host in (db1, db2)] == ["10.1.0.11", "10.1.0.12"]
     assert (find_jump_hosts("203.0.113.101", found.defaults), find_jump_hosts("10.1.0.12", found.defaults)) == ([], [db1])
-    monkeypatch.setattr(routes, "_own_address", lambda _: IPv4Address("10.1.0.99"))  # nornir-stack runs on an instance
+    monkeypatch.setattr(jump_hosts, "_own_address", lambda _: IPv4Address("10.1.0.99"))  # nornir-stack runs on an instance
     assert find_jump_hosts("10.1.0.12", found.defaults) == []
 
 

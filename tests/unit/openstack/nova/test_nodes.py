@@ -6,8 +6,7 @@ from typing import Any
 import pytest
 
 from nornir_stack import ConnectError, ConnectReason, RefusedError, Survey
-from nornir_stack.tasks.openstack.nova.nodes.migrate import explain_connect_error
-from nornir_stack.tasks.openstack.nova.nodes.node_rules import (
+from nornir_stack.tasks.openstack.nova.nodes.drain_evacuate_blockers import (
     capacity_blockers,
     controller_probe_blockers,
     describe_migrations,
@@ -22,6 +21,7 @@ from nornir_stack.tasks.openstack.nova.nodes.node_rules import (
     role_blockers,
     select_instances,
 )
+from nornir_stack.tasks.openstack.nova.nodes.move_instances import explain_connect_error
 from nornir_stack.tasks.openstack.nova.nodes.node_status import (
     ComputeNode,
     ComputeNodes,

@@ -17,7 +17,7 @@ from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
 from nornir_stack.tasks.openstack.nova import manage_nodes as nodes
 from nornir_stack.tasks.openstack.nova.manage_nodes import add_node, drain_node, evacuate_node, remove_node, replace_node
 from nornir_stack.tasks.openstack.nova.nodes.deregister import deregister_node
-from nornir_stack.tasks.openstack.nova.nodes.migrate import disable_node, enable_node, migrate_instances
+from nornir_stack.tasks.openstack.nova.nodes.move_instances import disable_node, enable_node, migrate_instances
 from nornir_stack.tasks.openstack.nova.nodes.node_status import ComputeNode, ComputeNodes, list_compute_nodes
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, COMPUTE_ID
 from nornir_stack.tasks.openstack.topology import COMPUTE

@@ -94,6 +94,6 @@ def test_certificates_that_clients_would_refuse(monkeypatch: pytest.MonkeyPatch)
     assert certificate_problem(good, other, "cloud.example.net") == "does not belong to the declared key"
     assert certificate_problem(good, None, "cloud.example.net") == "or its key does not exist"
     assert certificate_problem("none", key, "cloud.example.net") == "or its key is not a PEM file without a passphrase"
-    monkeypatch.setattr(authority, "_BROWSER_VALIDITY", timedelta(hours=-1))
+    monkeypatch.setattr(authority, "BROWSER_VALIDITY", timedelta(hours=-1))
     old, key = split(authority.sign_certificate(CA, "cloud.example.net", for_browsers=True))
     assert certificate_problem(old, key, "cloud.example.net").startswith("expired on ")

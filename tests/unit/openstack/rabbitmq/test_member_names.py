@@ -10,7 +10,7 @@ from cryptography import x509
 from nornir_stack import bind, hosts
 from nornir_stack.tasks.keys.certificate_authority import certificate_names
 from nornir_stack.tasks.openstack.rabbitmq.cluster import join_rabbitmq, prepare_rabbitmq, rabbitmq_state
-from nornir_stack.tasks.openstack.security.certificates import ERLANG_CERTIFICATE
+from nornir_stack.tasks.openstack.security.install_certificates import ERLANG_CERTIFICATE
 from nornir_stack.tasks.system.facts import _PROBE as FACTS_PROBE
 from tests.unit.openstack import cloud_hosts
 from tests.unit.scripted import reasons
