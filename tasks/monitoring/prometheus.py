@@ -1,6 +1,7 @@
 """Install Prometheus with alert rules, let it read the exporters of all hosts, and check that it does."""
 
 import json
+import re
 from collections.abc import Sequence
 from itertools import pairwise
 from pathlib import Path
@@ -14,6 +15,7 @@ from nornir_stack import (
     Result,
     Survey,
     command,
+    find_text,
     has_file,
     observe,
     read_script,
@@ -41,6 +43,7 @@ from nornir_stack.tasks.monitoring.server.prometheus_config import (
 )
 from nornir_stack.tasks.monitoring.settings import FOLDER, MONITORING, PROMETHEUS_PORT, Monitoring
 from nornir_stack.tasks.system.door import check_restart, drop_in_path, write_drop_in
+from nornir_stack.text import format_endpoint
 
 UNIT = "prometheus.service"
 CONFIG = "/etc/prometheus/prometheus.yml"
@@ -50,6 +53,7 @@ _FLAG = "--config.file"
 _ARGUMENTS = read_script("server/unit_arguments.sh")
 _NOT_INSTALLED = 127
 _OWN_LOGIN = f"{WEB_FLAG}={HTTPS_CONFIG}"
+_LINK_FLAG = "--web.external-url"
 _DROP_IN = "nornir-stack-login"
 _DEBIAN_START = "argv[]=/usr/bin/prometheus $ARGS ;"  # as systemctl shows it
 
@@ -130,9 +134,17 @@ def _wants_login(node: Node, arguments: Sequence[str], other_jobs: Sequence[str]
     return True
 
 
+def _list_link_flags(node: Node) -> list[str]:
+    """Let the links in alerts use HTTPS. Prometheus refuses a repeated flag, so an address of the operator wins."""
+    if re.search(f"^[^#]*{_LINK_FLAG}", find_text(node, "/etc/default/prometheus") or "", re.MULTILINE):
+        return []
+    return [f"{_LINK_FLAG}=https://{format_endpoint(node.host.hostname or node.name, PROMETHEUS_PORT)}/"]
+
+
 def _write_login_flag(node: Node, *, has_login: bool) -> None:
     if has_login:
-        write_drop_in(node, UNIT, render_unit(Program("prometheus", PROMETHEUS_PORT, _OWN_LOGIN), clients=()), name=_DROP_IN)
+        program = Program("prometheus", PROMETHEUS_PORT, " ".join([_OWN_LOGIN, *_list_link_flags(node)]))
+        write_drop_in(node, UNIT, render_unit(program, clients=()), name=_DROP_IN)
     elif node.remove_file(drop_in_path(UNIT, _DROP_IN)):
         node.change("systemctl", "daemon-reload", idempotent=True)
 

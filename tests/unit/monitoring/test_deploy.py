@@ -83,6 +83,15 @@ def test_a_deployment(site: Site) -> None:
     assert [check.stdin for check in site["mon1"].commands("promtool")] == [site["mon1"].files[CONFIG]]
 
 
+@pytest.mark.parametrize("own", ["", "--web.external-url=https://metrics.example.net/"])
+def test_links_in_alerts_use_https(site: Site, own: str) -> None:
+    """Without the flag they begin with http, and with two of them Prometheus does not start."""
+    site["mon1"].files["/etc/default/prometheus"] = f'# --web.external-url=URL\nARGS="{own}"\n'
+    site.run(prometheus, on=MON1)
+    drop_in = site["mon1"].files["/etc/systemd/system/prometheus.service.d/nornir-stack-login.conf"]
+    assert ("--web.external-url=https://10.0.0.5:9090/ " in drop_in) == (not own)
+
+
 def test_a_site_without_a_cluster(scripted: Script) -> None:
     """The chain needs no Synced member, and reaches Prometheus."""
     site = scripted(fleet({"db": [], "monitoring": ["mon1"]}, {"mon1": {"monitoring": {"email": []}}}))
