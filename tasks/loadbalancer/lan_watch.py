@@ -15,8 +15,8 @@ from nornir_stack.tasks.loadbalancer.haproxy_config import render_template
 from nornir_stack.tasks.loadbalancer.keepalived_config import LAN_LOST, LOADED, VrrpPair
 from nornir_stack.tasks.loadbalancer.settings import LAN_CHECK, PEER_PORT, LoadBalancer
 from nornir_stack.tasks.system.door import UNIT_FOLDER, write_unit_file
-from nornir_stack.tasks.vm.door import machine_of
 from nornir_stack.value_parsers import as_address
+lazy from nornir_stack.tasks.vm.door import machine_of
 
 UNIT = "nornir-stack-lan-watch.service"
 SCRIPT = "/usr/local/sbin/lan-watch"

@@ -184,7 +184,8 @@ def test_ctrl_c_does_not_end_libvirts_ssh(tmp_path: Path, monkeypatch: pytest.Mo
 @pytest.mark.parametrize("plugin", [SshPlugin, LocalPlugin, LibvirtPlugin, MySqlPlugin, MongoPlugin, OpenStackPlugin])
 def test_the_inventory_knows_the_options_of_each_plugin(plugin: type[Plugin[Any]]) -> None:
     """The inventory accepts exactly the options that the plugin has."""
-    options = set(inspect.signature(plugin.connect).parameters) - {"self", "login", "open_shell", "names", "learned_keys"}
+    internal = {"self", "login", "open_shell", "names", "learned_keys", "use_agent"}
+    options = set(inspect.signature(plugin.connect).parameters) - internal
     assert {field.name for field in fields(EXTRAS[plugin.name])} == options
 
 

@@ -18,5 +18,7 @@ def test_the_port_is_read(tmp_path, text, port):
     (tmp_path / "config").write_text(text)
     (tmp_path / "known_hosts").touch()
     login = Login(hostname="elm", username="ann", password=None, port=None)
-    options = _client_options(login, known_hosts=f"{tmp_path}/known_hosts", client_keys=None, config=[f"{tmp_path}/config"])
+    options = _client_options(
+        login, known_hosts=f"{tmp_path}/known_hosts", client_keys=None, config=[f"{tmp_path}/config"], use_agent=True
+    )
     assert options.port == port

@@ -48,6 +48,7 @@ NO_TURN = {
     "galera.member.start_and_stop.discard_data": "As above.",
     "galera.member.server_unit.start_service": "As above.",
     "galera.member.server_unit.stop_service": "As above.",
+    "loadbalancer.lan_watch.remove_lan_watch": "It only watches, and serves no client.",
     "loadbalancer.single_virtual_ip.remove_keepalived": "The virtual IP is not shared any longer, so no other host could take it.",
     "loadbalancer.single_virtual_ip._add_address": "As above.",
     "loadbalancer.single_virtual_ip._write_unit": "As above.",
