@@ -3,7 +3,11 @@
 Other domains use these to deploy and judge Ceph, and to get their pools and keys.
 """
 
-lazy from nornir_stack.tasks.ceph.cluster.keys import change_keys as change_ceph_keys, check_key_change as check_ceph_key_change
+lazy from nornir_stack.tasks.ceph.cluster.keys import (
+    change_keys as change_ceph_keys,
+    check_key_change as check_ceph_key_change,
+    check_lone_ceph,
+)
 lazy from nornir_stack.tasks.ceph.cluster.maintenance_hooks import CEPH_UPKEEP
 lazy from nornir_stack.tasks.ceph.cluster.noout import has_noout, set_noout
 lazy from nornir_stack.tasks.ceph.cluster.units import list_units as list_ceph_units
@@ -26,6 +30,7 @@ lazy from nornir_stack.tasks.ceph.users.clients import (
     install_client as install_ceph_client,
 )
 lazy from nornir_stack.tasks.ceph.users.derived_keys import (
+    ceph_secret,
     derive_key as derive_ceph_key,
     derive_user as derive_ceph_user,
     derive_uuid as derive_ceph_uuid,

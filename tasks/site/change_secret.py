@@ -7,8 +7,19 @@ from pathlib import Path
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Node, NornirStackError, OpenStackClient, Run, Secret, UsageError, chain, login_parameters, settings_of
-from nornir_stack.tasks.ceph.door import Ceph, change_ceph_keys, check_ceph_key_change
+from nornir_stack import (
+    Node,
+    NornirStackError,
+    OpenStackClient,
+    Run,
+    Secret,
+    UsageError,
+    chain,
+    hosts,
+    login_parameters,
+    settings_of,
+)
+from nornir_stack.tasks.ceph.door import Ceph, ceph_secret, change_ceph_keys, check_ceph_key_change, check_lone_ceph
 from nornir_stack.tasks.keys.door import derive_lasting, next_secret
 from nornir_stack.tasks.openstack.door import (
     CLOUD,
@@ -21,6 +32,7 @@ from nornir_stack.tasks.openstack.door import (
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
 
 _FOLLOWERS = frozenset({"openstack.secret", "ceph.secret"})  # they know that the secret has two parts
+_CONTINUED = "This run completed an earlier change. If that secret has leaked since, run site.change_secret once more."
 
 
 @chain("site.change_secret", hosts=OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD, needs=[OpenStackClient])
@@ -36,7 +48,13 @@ def change_secret(run: Run) -> None:
 
     Values on which stored data depend stay: Swift's hash values, Keystone's keys for credentials, Octavia's passphrases, and the ID of
     Ceph. The password of the user admin is a separate secret.
+
+    In an inventory with Ceph but no cloud, the chain replaces `ceph.secret` and the keys that derive from it. It refuses while a client
+    is connected as client.admin. Users that you have created in Ceph keep their keys.
     """
+    if _has_only_ceph(run.inventory):
+        _change_secret_of_ceph(run)
+        return
     topology = get_topology(run.inventory)
     file = secret_file(topology.secret)
     run.refuse(shared_file_blockers(run.inventory, file))
@@ -59,9 +77,36 @@ def change_secret(run: Run) -> None:
     renew_store_access(run)
     run.stage("old secret", [remove_old_secret], CLOUD)
     if is_continued:
-        run.warn(["This run completed an earlier change. If that secret has leaked since, run site.change_secret once more."])
+        run.warn([_CONTINUED])
     users = " Users must import the new CA." if topology.https is True else ""
     run.conclude(f"The cloud has a new secret. Replace your copies of {file}, and take a new backup.{users}")
+
+
+def _has_only_ceph(inventory: Inventory) -> bool:
+    return bool(CLOUD_CEPH.resolve(inventory)) and not (OPENSTACK_HOSTS | CLOUD).resolve(inventory)
+
+
+def _changing_secret(inventory: Inventory) -> Secret:
+    return ceph_secret(inventory) if _has_only_ceph(inventory) else cloud_secret(inventory)
+
+
+def _change_secret_of_ceph(run: Run) -> None:
+    secret = ceph_secret(run.inventory)
+    file = secret_file(secret)
+    run.refuse(shared_file_blockers(run.inventory, file))
+    is_continued = _is_continued(secret)
+    check_lone_ceph(run, is_continued=is_continued)
+
+    run.explain(["The monitors, the managers and client.admin get new keys. The OSDs keep serving their clients."])
+    first = hosts(CLOUD_CEPH.resolve(run.inventory)[0])
+    run.stage("new secret", [write_new_secret], first)
+    if run.dry_run:
+        return
+    run.include(change_ceph_keys())
+    run.stage("old secret", [remove_old_secret], first)
+    if is_continued:
+        run.warn([_CONTINUED])
+    run.conclude(f"Ceph has a new secret. Replace your copies of {file}, and those of the keyring of client.admin.")
 
 
 def secret_file(secret: Secret) -> Path:
@@ -74,7 +119,7 @@ def secret_file(secret: Secret) -> Path:
     file = Path(path).expanduser().resolve()
     if kind != "file" or not file.is_file():
         raise UsageError(
-            "openstack.secret is not in a file, so this chain cannot store the new one. Put it into a file for this run, with"
+            "The secret is not in a file, so this chain cannot store the new one. Put it into a file for this run, with"
             " `!secret file:PATH`. Afterwards move the new content to where the old one was."
         )
     return file
@@ -127,7 +172,7 @@ def _is_continued(secret: Secret) -> bool:
 
 def write_new_secret(task: Task) -> None:
     """Replace the secret on this machine, unless an interrupted run has done so."""
-    node, secret = Node(task), cloud_secret(task.nornir.inventory)
+    node, secret = Node(task), _changing_secret(task.nornir.inventory)
     file = secret_file(secret)
 
     def write() -> None:
@@ -163,5 +208,5 @@ def _sync(path: Path) -> None:
 def remove_old_secret(task: Task) -> None:
     """Delete the earlier secret from this machine. The new one contains all that is still needed of it."""
     node = Node(task)
-    old = _old_file(secret_file(cloud_secret(task.nornir.inventory)))
+    old = _old_file(secret_file(_changing_secret(task.nornir.inventory)))
     node.gate.change(f"delete {old} on this machine", old.unlink)

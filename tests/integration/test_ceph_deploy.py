@@ -165,6 +165,25 @@ def assert_keys_change(lab: Lab, folder: Path) -> None:
     (folder / "secret").write_text(successor)
 
 
+def assert_secret_changes(lab: Lab, folder: Path) -> None:
+    """A connected client.admin prevents the change. A client with its own user writes afterwards, and the old key is refused."""
+    old = (folder / "secret").read_text()
+    enter(lab, "c1", "cp /etc/ceph/ceph.client.admin.keyring /root/client.admin")
+    enter(lab, "c1", "ceph auth get-or-create client.app mon 'profile rbd' osd 'profile rbd' >/root/client.app")
+    enter(lab, "c1", "systemd-run --quiet --unit=watcher ceph --watch")
+    sessions = 'ceph daemon "/run/ceph/ceph-mon.$1.asok" sessions'
+    wait_for(lambda: any("client.admin" in enter(lab, host, sessions, host) for host in HOSTS), 60, "a client")
+    assert "client.admin is connected from" in run_command(folder, "run site.change_secret", FAILED)
+    enter(lab, "c1", "systemctl stop watcher")
+    wait_for(lambda: all("client.admin" not in enter(lab, host, sessions, host) for host in HOSTS), 60, "the end of the client")
+    assert (folder / "secret").read_text() == old
+
+    assert "Ceph has a new secret" in run_command(folder, "run site.change_secret")
+    assert "permission denied" in lab.enter("c1", "ceph", "--keyring=/root/client.admin", "fsid").stderr
+    enter(lab, "c1", "timeout 120 rados --name=client.app --keyring=/root/client.app -p volumes put probe /etc/hostname")
+    assert " 0 changed" in run_command(folder, "run ceph.deploy")
+
+
 def test_three_hosts_survive_the_first(lab: Lab, declare: Callable[..., Path]) -> None:
     """A disk with a file system is taken only after a confirmation. Then the data get three copies."""
     disks = {name: lab.container(name).attach_disk() for name in HOSTS[1:]}
@@ -179,6 +198,7 @@ def test_three_hosts_survive_the_first(lab: Lab, declare: Callable[..., Path]) -
     assert "with 3 copies" in run_command(folder, f"run ceph.deploy confirm={token}")
     assert " 0 changed" in run_command(folder, "run ceph.deploy")
     assert_keys_change(lab, folder)
+    assert_secret_changes(lab, folder)
     expected = enter(lab, "c1", "sha256sum </root/data")
     lab.kill("c2", "c1")
     lab.start("c2")  # its disk belongs to root again

@@ -135,7 +135,7 @@ dangerous:
     tests: [tests/unit/openstack/test_rabbitmq_authority.py]
   tasks/site/change_secret.py:
     danger: Replaces the secret from which all keys are derived.
-    tests: [tests/unit/openstack/test_secret.py]
+    tests: [tests/unit/openstack/test_secret.py, tests/unit/ceph/test_keys.py]
   tasks/openstack/security/secret_record.py:
     danger: Decides whether a run may change all passwords.
     tests: [tests/unit/openstack/test_secret.py]

@@ -5,7 +5,7 @@ from typing import Literal
 
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, Result, Run, Survey, chain, hosts, sh, succeeds, write_own_file
+from nornir_stack import Check, Node, Result, Run, Survey, chain, hosts, join_words, sh, succeeds, write_own_file
 from nornir_stack.tasks.ceph.cluster.monitors import (
     ADMIN_CAPS,
     HAVE_QUORUM,
@@ -24,6 +24,7 @@ from nornir_stack.tasks.ceph.health.state import cluster_state
 from nornir_stack.tasks.ceph.settings import CEPH
 from nornir_stack.tasks.ceph.users.clients import CEPH_COMMAND, keyring_path
 from nornir_stack.tasks.ceph.users.derived_keys import derive_first_key, derive_key, format_keyring
+from nornir_stack.tasks.ceph.users.service_users import connected_users
 from nornir_stack.tasks.keys.door import read_secret_file
 
 _ANSWERS = 'timeout 20 ceph daemon "/run/ceph/ceph-mon.$1.asok" version'
@@ -62,6 +63,28 @@ def check_key_change(run: Run) -> None:
     _require_all_hosts(run)
     monitors = run.read(monitor_state, CEPH, name="monitors").require_all()
     run.refuse(quorum_problems(monitors), run="ceph.status")
+
+
+def check_lone_ceph(run: Run, *, is_continued: bool) -> None:
+    """Refuse a new secret for a Ceph without a cloud. Its clients are unknown, and one that is client.admin would lose its disks.
+
+    `is_continued`: an interrupted run has written the new secret, so a monitor may be down or have another key.
+    """
+    _require_all_hosts(run)
+    if not is_continued:
+        check_key_change(run)
+        run.refuse(other_secret_blockers(read_keys(run)))
+    monitors = run.read(connected_users, CEPH, name="clients", allow_missing=True)
+    if not is_continued:
+        monitors.require_all()
+    addresses: set[str] = set()
+    for users in monitors.values():
+        addresses.update(users.get("admin", ()))
+    if addresses:
+        problem = (
+            f"client.admin is connected from {join_words(sorted(addresses))}, and its new key would cut these clients off."
+        )
+        run.refuse([f"{problem} Stop them, or give them their own user with `ceph auth get-or-create`."])
 
 
 def _require_all_hosts(run: Run) -> None:

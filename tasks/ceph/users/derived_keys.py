@@ -21,7 +21,7 @@ USER_SUFFIX = r"(-[0-9a-f]{8})?"  # what `derive_user` adds to the name of a ser
 
 def derive_uuid(inventory: Inventory, purpose: str) -> str:
     """Return the UUID for a purpose. That of `fsid` is the ID of the cluster."""
-    return str(UUID(bytes=derive_lasting(_secret(inventory), f"ceph uuid {purpose}")[:16], version=4))
+    return str(UUID(bytes=derive_lasting(ceph_secret(inventory), f"ceph uuid {purpose}")[:16], version=4))
 
 
 def derive_user(inventory: Inventory, service: str) -> str:
@@ -29,7 +29,7 @@ def derive_user(inventory: Inventory, service: str) -> str:
 
     A user has one key, and a running guest cannot take another one. So each later secret has its own users.
     """
-    secret = _secret(inventory)
+    secret = ceph_secret(inventory)
     if not has_changed_secret(secret):
         return service
     return f"{service}-{derive_from_secret(secret, 'ceph users')[:4].hex()}"
@@ -37,12 +37,12 @@ def derive_user(inventory: Inventory, service: str) -> str:
 
 def derive_key(inventory: Inventory, entity: str) -> Secret:
     """Return the CephX key of an entity, such as `client.admin`."""
-    return _encode_key(derive_from_secret(_secret(inventory), f"ceph key {entity}"))
+    return _encode_key(derive_from_secret(ceph_secret(inventory), f"ceph key {entity}"))
 
 
 def derive_first_key(inventory: Inventory, entity: str) -> Secret:
     """Return the key that an entity had with the first secret."""
-    return _encode_key(derive_lasting(_secret(inventory), f"ceph key {entity}"))
+    return _encode_key(derive_lasting(ceph_secret(inventory), f"ceph key {entity}"))
 
 
 def format_keyring(inventory: Inventory, entity: str, caps: Mapping[str, str]) -> Secret:
@@ -56,5 +56,6 @@ def _encode_key(digest: bytes) -> Secret:
     return Secret(literal=b64encode(_KEY_HEADER + digest[:16]).decode())
 
 
-def _secret(inventory: Inventory) -> Secret:
+def ceph_secret(inventory: Inventory) -> Secret:
+    """Return the secret, which is the same for all hosts."""
     return next(iter(ceph_hosts(inventory).values())).secret

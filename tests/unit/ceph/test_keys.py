@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import all_hosts, chain, hosts
+from nornir_stack import Secret, all_hosts, chain, hosts
 from nornir_stack.tasks import ceph
 from nornir_stack.tasks.ceph.cluster.keys import change_keys, check_key_change
 from nornir_stack.tasks.ceph.users.clients import keyring_path
 from nornir_stack.tasks.ceph.users.derived_keys import derive_key, format_keyring
 from nornir_stack.tasks.keys.master_secret import next_secret
+from nornir_stack.tasks.site import change_secret
 from tests.unit.ceph.model import CephModel
 from tests.unit.scripted import Reply, lose_answer, reasons
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from tests.unit.scripted import Script
 
 STARTED = "Tue 2026-11-24 18:20:36 UTC"
+CLIENTS = "list the clients of the monitor"
 check = chain("check", hosts=all_hosts)(check_key_change)
 
 
@@ -160,3 +165,62 @@ def test_a_host_without_a_monitor_takes_no_part(model: KeyedCeph) -> None:
     model.site["c3"].answer("read the monitor", "empty")
     assert reasons(model.site.run(change_keys())) == ""
     assert {change.partition(":")[0] for change in model.site.changes} == {"c1", "c2"}
+
+
+@pytest.fixture
+def file(model: KeyedCeph, tmp_path: Path) -> Path:
+    """The file of the secret. Ceph has no clients."""
+    file = tmp_path / "ceph"
+    file.write_text(model.set_secret(lambda _: Secret(f"file:{file}")).reveal())
+    for name in model.hosts:
+        model.site[name].answer(CLIENTS, "[]")
+    return file
+
+
+def connect(model: KeyedCeph, user: str) -> None:
+    session = {"entity_name": user, "open": True, "authenticated": True, "socket_addr": {"addr": "10.0.0.7:0"}}
+    model.site["c3"].answer(CLIENTS, json.dumps([session]))
+
+
+def test_ceph_without_a_cloud_changes_its_secret(model: KeyedCeph, file: Path) -> None:
+    """A client with its own user is no obstacle."""
+    connect(model, "client.app")
+    for _ in range(2):
+        old = file.read_text()
+        assert (model.site.run(change_secret(), dry_run=True).exit_code, file.read_text()) == (3, old)
+        assert model.site.run(change_secret()).exit_code == 0
+        assert (file.read_text() != old, model.has_current_keys()) == (True, True)
+        assert list(file.parent.glob("ceph?*")) == []
+        assert model.site.run(ceph.deploy()).changed == ()
+
+
+def test_a_connected_admin_keeps_its_key(model: KeyedCeph, file: Path) -> None:
+    """A monitor that does not list its clients may have one."""
+    old = file.read_text()
+    connect(model, "client.admin")
+    assert "client.admin is connected from 10.0.0.7" in model.site.refusal(change_secret())
+    model.site["c3"].answer(CLIENTS, Reply(exit_code=1, err="no socket"))
+    assert "no socket" in model.site.refusal(change_secret())
+    assert file.read_text() == old
+
+
+def test_ceph_without_a_cloud_continues_with_the_same_secret(model: KeyedCeph, file: Path) -> None:
+    """The monitor whose restart has failed does not answer."""
+    model.site["c2"].answer("restart", Reply(exit_code=1))
+    assert not model.site.run(change_secret()).ok
+    new = file.read_text()
+    model.site["c2"].answer("restart", lambda restart: model.load("c2", restart.argv[-1]))
+    model.site["c2"].answer(CLIENTS, Reply(exit_code=1))
+    assert "completed an earlier change" in model.site.run(change_secret()).to_json()
+    assert (file.read_text(), model.has_current_keys()) == (new, True)
+
+
+def test_ceph_without_a_cloud_needs_its_secret_and_its_quorum(model: KeyedCeph, file: Path) -> None:
+    own = file.read_text()
+    file.write_text("the-secret-of-another-ceph-Wc5Hk2Jd9")
+    assert "keys of another secret" in model.site.refusal(change_secret())
+    file.write_text(own)
+    model.hosts["c2"].units.running_units.remove("ceph-mon@c2.service")
+    assert "not in the quorum" in model.site.refusal(change_secret())
+    model.site.nr.inventory.hosts["c1"].data["token"] = Secret(f"file:{file}")
+    assert "token also reads" in model.site.refusal(change_secret())
