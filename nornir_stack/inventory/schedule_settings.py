@@ -20,7 +20,7 @@ class ScheduleData:
         backup_host: The host that stores the backups of the database cluster, also those of commands that you type.
             `schedule install` needs it, unless the cluster has a bucket or `site.backup` saves it.
         backup_folder: The folder of these backups.
-        keep_backups: The number of full backups to keep.
+        keep_backups: The number of full backups to keep. If you declare it, a typed `galera.backup` follows it too.
         mail_to: Who gets the messages by this machine's mail server. Without `notify`, `schedule install` needs it,
             and `[]` leaves them to the journal or to cron.
         notify: URLs of Apprise, such as those of Slack, Matrix, Teams or a mail server.

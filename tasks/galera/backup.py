@@ -29,6 +29,7 @@ from nornir_stack.tasks.galera.backups.observe import (
     OBSERVE_SECONDS,
     backup_hosts,
     choose_place,
+    declared_retention,
     has_site_backup,
     observe_host,
     product_blockers,
@@ -76,7 +77,7 @@ class Aftercare:
 
 @parses_arguments
 def backup(
-    *, incremental: bool = False, folder: str = "", storage_host: str = "", keep_full: int = 0, keep_days: int = 0
+    *, incremental: bool = False, folder: str = "", storage_host: str = "", keep_full: int | None = None, keep_days: int = 0
 ) -> Chain:
     """Back up the cluster from one Synced member.
 
@@ -92,20 +93,22 @@ def backup(
         folder: Folder of the backup. The default is `schedule.backup_folder`, or else /var/backups/galera. The cluster has a subfolder.
         storage_host: Host that stores the backup. The default is `schedule.backup_host`, or else its member and a second one.
         keep_full: Number of full backups to keep with their increments. Older ones are deleted at the end. 0 keeps all.
+            Without a rule, a declared `schedule.keep_backups` applies in the place of the schedule.
         keep_days: Keep backups that are younger than this many days. 0 disables the rule.
     """
-    if keep_full < 0 or keep_days < 0:
+    if (keep_full or 0) < 0 or keep_days < 0:
         raise UsageError("keep_full and keep_days cannot be negative. Use 0 for no rule.")
 
     @chain("galera.backup", hosts=backup_hosts(storage_host))
     def steps(run: Run, *, incremental: bool) -> None:  # as a parameter, the flag cannot be a text such as "no"
         chosen_folder, chosen_host = choose_place(run.inventory, folder, storage_host)
+        declared = 0 if keep_days else declared_retention(run.inventory, chosen_folder, chosen_host)
         back_up_to(
             run,
             folder=chosen_folder,
             storage_host=chosen_host,
             incremental=incremental,
-            keep_full=keep_full,
+            keep_full=declared if keep_full is None else keep_full,
             keep_days=keep_days,
         )
 

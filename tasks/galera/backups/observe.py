@@ -37,6 +37,18 @@ def choose_place(inventory: Inventory, folder: str, storage_host: str) -> tuple[
     return folder or schedule.get("backup_folder") or BACKUP_FOLDER, storage_host or schedule.get("backup_host") or ""
 
 
+def declared_retention(inventory: Inventory, folder: str, storage_host: str) -> int:
+    """Return how many full backups the inventory keeps in this place, or 0 if it does not say.
+
+    Another place than the declared one may be an archive, and the default of the schedule is no wish of the operator.
+    """
+    own_folder, own_host = choose_place(inventory, "", "")
+    if folder.rstrip("/") != own_folder.rstrip("/") or own_host not in {"", storage_host}:
+        return 0
+    schedule = inventory.defaults.data.get("schedule") or {}
+    return int(schedule.get("keep_backups") or 0)
+
+
 def has_site_backup(inventory: Inventory) -> bool:
     """Tell whether `site.backup` saves this cluster. It has its own setting for the place, and its own warning."""
     clouds = role("cloud").resolve(inventory)

@@ -103,6 +103,27 @@ def test_only_expired_backups_are_deleted(cluster: Cluster, rules: dict[str, Any
     assert cluster["db3"].list_folder(f"{BACKUP_FOLDER}/other") == [OLDEST.label]
 
 
+@pytest.mark.parametrize(
+    ("schedule", "words", "kept"),
+    [
+        ({"backup_host": "store", "keep_backups": 2}, {}, [RECENT.label, NEW]),
+        ({"keep_backups": 2}, {"storage_host": "store"}, [RECENT.label, NEW]),
+        ({"backup_host": "store"}, {}, [*ALL, NEW]),
+        ({"backup_host": "store", "keep_backups": 2}, {"keep_full": "0"}, [*ALL, NEW]),
+        ({"backup_host": "store", "keep_backups": 2}, {"keep_full": "1"}, [NEW]),
+        ({"backup_host": "store", "keep_backups": 3}, {"keep_days": 10}, [RECENT.label, NEW]),
+        ({"backup_host": "db1", "keep_backups": 2}, {"storage_host": "store"}, [*ALL, NEW]),
+        ({"backup_host": "store", "backup_folder": "/srv", "keep_backups": 2}, {"folder": BACKUP_FOLDER}, [*ALL, NEW]),
+    ],
+)
+def test_a_typed_backup_follows_the_declared_retention(cluster, schedule, words, kept):
+    """A typed rule replaces it. Nothing expires in another place, or if the inventory declares none."""
+    cluster.site.nr.inventory.defaults.data["schedule"] = schedule
+    cluster.store.add(OLDEST, INCREMENT, RECENT)
+    assert cluster.site.run(backup(**words)).exit_code == 0
+    assert cluster.store.list_folder() == kept
+
+
 def test_each_host_deletes_its_own_expired_backups(cluster: Cluster) -> None:
     """The rules count the backups of all members together."""
     cluster["db1"].add(OLDEST)
