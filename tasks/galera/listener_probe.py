@@ -146,12 +146,12 @@ def probe_problems(probe: ListenerProbe) -> list[str]:
 def choose_user(address: str, users: Sequence[User], name: str = "") -> User:
     """Return the user with this name. Without a name, return the first one that may log in from anywhere, else from `address`.
 
-    PyMySQL cannot log in by parsec, nor by ed25519 without another library. The probe does not use TLS.
+    PyMySQL cannot log in by parsec, nor by ed25519 without another library. It uses TLS if the server offers it.
 
     Raises:
         UsageError: No user matches.
     """
-    users = [user for user in users if user.plugin in {None, "mysql_native_password"} and not user.require_ssl]
+    users = [user for user in users if user.plugin in {None, "mysql_native_password"}]
     if name:
         found = [user for user in users if user.name == name]
     else:
@@ -161,7 +161,7 @@ def choose_user(address: str, users: Sequence[User], name: str = "") -> User:
         what = f"user {name!r}" if name else f"user that may log in from {address}"
         raise UsageError(
             f"galera.users has no {what}. A connection through a listener needs one (its `host`, or '%')"
-            " with mysql_native_password and without require_ssl."
+            " with mysql_native_password."
         )
     return found[0]
 

@@ -127,7 +127,8 @@ class User:
     grants: tuple[Line, ...] = ()
     # The authentication plugin of MariaDB. None: that of an existing user, else mysql_native_password. parsec needs 11.6
     plugin: Literal["mysql_native_password", "ed25519", "parsec"] | None = None
-    require_ssl: bool | None = None  # True: the user must log in by TLS. None: the server decides
+    # True: the user must log in by TLS. None: a new user must, except on localhost or with `tls: false`
+    require_ssl: bool | None = None
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "host", self.host.lower())  # as the server stores it

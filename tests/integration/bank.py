@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Self
 
 import pymysql
 
+from nornir_stack import MySqlClient
 from tests.integration.cluster_lab import PASSWORD
 
 if TYPE_CHECKING:
@@ -51,7 +52,8 @@ class Client:
                     return
 
     def _session(self, door: tuple[str, int], draw: random.Random) -> Iterator[int]:
-        link = pymysql.connect(
+        # Unlike pymysql.connect, it does not load all CA certificates for each attempt, which would slow the recovery.
+        link = MySqlClient.new_link(
             host=door[0],
             port=door[1],
             user="app",
@@ -60,8 +62,8 @@ class Client:
             connect_timeout=_SECONDS,
             read_timeout=_SECONDS,
             write_timeout=_SECONDS,
-            ssl_disabled=True,  # otherwise each attempt loads all CA certificates, and slows the recovery that it waits for
         )
+        link.connect()
         try:
             with link.cursor() as cursor:
                 while not self.end.is_set():

@@ -50,10 +50,10 @@ def cluster(boot: Callable[..., Lab], tmp_path_factory: pytest.TempPathFactory) 
 
 
 def test_accounts(cluster: Site) -> None:
-    """Users log in by ed25519 and parsec, and with `require_ssl` only by TLS. A dry run shows their removal, and removes nothing."""
+    """Users log in by ed25519 and parsec, and by default only by TLS. A dry run shows their removal, and removes nothing."""
     line = f"        - {{password: !secret file:{cluster.folder}/password, grants: [SELECT ON my_test_db.*], %s}}\n"
     with cluster.under_load("accounts"):
-        cluster.write(galera=line % "name: ed, plugin: ed25519" + line % "name: par, plugin: parsec, require_ssl: true")
+        cluster.write(galera=line % "name: ed, plugin: ed25519, require_ssl: false" + line % "name: par, plugin: parsec")
         well(cluster.form())
         assert well(cluster.form()).changed == ()
         cluster.write()

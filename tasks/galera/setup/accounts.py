@@ -6,6 +6,7 @@ Galera replicates CREATE USER and GRANT (total order isolation), but not writes 
 import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
 from nornir.core.task import Task
@@ -26,7 +27,7 @@ from nornir_stack.secret import describe_doubt, require_no_doubt
 from nornir_stack.tasks.galera.member.observe import get_member_settings, read_member
 from nornir_stack.tasks.galera.member.vendors import Accounts
 from nornir_stack.tasks.galera.planning.member import Member
-from nornir_stack.tasks.galera.settings import User
+from nornir_stack.tasks.galera.settings import Galera, User
 from nornir_stack.tasks.galera.setup.account_record import Account, read_former_accounts, read_removals, record_accounts
 from nornir_stack.tasks.galera.setup.grants import list_databases, narrowing_blockers, read_grants, sync_grants
 from nornir_stack.tasks.galera.setup.own_tables import NO_TABLE, SCHEMA, create_table, read_table, require_known_format
@@ -39,6 +40,7 @@ _LIBRARIES = {"ed25519": "auth_ed25519", "parsec": "auth_parsec"}
 _SST_GRANTS = "RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR, REPLICA MONITOR ON *.*"  # mariabackup's manual
 _LOCK_WAIT_TIMEOUT = 1205  # also of a causal read, after repl.causal_read_timeout (30 s)
 _PROBE = f"{SCHEMA}.probe"
+_LOCAL_HOSTS = frozenset({"localhost", "127.0.0.1", "::1"})
 _SYNC_WAIT = "SET SESSION wsrep_sync_wait = %s"
 
 
@@ -46,7 +48,7 @@ def sync_accounts(task: Task, *, has_parsec: bool = True) -> Result[tuple[str, .
     """Create the declared databases and users, with exactly these passwords and at least these grants. Return the users.
 
     Run this on one member, and Galera replicates it. Other users stay as they are. A user without a declared plugin keeps the one
-    that the server has.
+    that the server has. A new user needs TLS, unless the inventory says otherwise.
 
     Args:
         has_parsec: All members have the plugin parsec. A member without it would leave the cluster when another one loads it.
@@ -64,6 +66,7 @@ def sync_accounts(task: Task, *, has_parsec: bool = True) -> Result[tuple[str, .
     for user in galera.users:
         refuse(narrowing_blockers(sql, user.name, user.host, user.grants))
         refuse(password_blockers(user, _read_login(sql, user)))
+    users = _with_tls_rules(node, sql, galera)
     have = list_databases(sql)
     for schema in galera.databases:
         if schema not in have:
@@ -72,11 +75,9 @@ def sync_accounts(task: Task, *, has_parsec: bool = True) -> Result[tuple[str, .
         _ensure_socket_login(sql)
     if galera.root_password is not None:
         _sync_root(sql, accounts, galera.root_password)
-    if any(user.require_ssl for user in galera.users):
-        _require_server_tls(node, sql, accounts)
     _load_plugins(sql, [name for name in _LIBRARIES if any(user.plugin == name for user in galera.users)])
     record_accounts(sql, galera.users)
-    for user in galera.users:
+    for user in users:
         sync_user(sql, accounts, user)
     return node.result(tuple(f"{user.name}@{user.host}" for user in galera.users))
 
@@ -179,11 +180,13 @@ def account_differences(task: Task) -> Result[tuple[str, ...]]:
     former = {(one.user, one.host) for one in removals}
     for user in galera.users:
         label = f"{user.name}@{user.host}"
-        rows = read_rows(sql, "SELECT plugin FROM mysql.user WHERE User = %s AND Host = %s", user.name, user.host)
-        if not rows:
+        login = _read_login(sql, user)
+        if not login:
             continue
-        if user.plugin is None and rows[0]["plugin"] not in {"", accounts.password_plugin, *_LIBRARIES}:
-            remarks.append(f"{label} logs in by {rows[0]['plugin']}, so its password was not compared with the inventory.")
+        if user.plugin is None and login["plugin"] not in {"", accounts.password_plugin, *_LIBRARIES}:
+            remarks.append(f"{label} logs in by {login['plugin']}, so its password was not compared with the inventory.")
+        if _should_use_tls(galera, user) and not login["ssl_type"]:
+            remarks.append(f"{label} may log in without TLS. When all its clients use TLS, declare 'require_ssl: true'.")
         remarks += _login_remarks(sql, accounts, user)
         have = split_privileges(read_grants(sql, user.name, user.host))
         if (user.name, user.host) not in former and (more := undeclared_grants(user.grants, have)):
@@ -275,13 +278,29 @@ def _has_root_password(sql: MySqlClient, accounts: Accounts, password: Secret) -
     return native_hash(password.reveal()) in json.dumps(ways)
 
 
-def _require_server_tls(node: Node, sql: MySqlClient, accounts: Accounts) -> None:
-    """Refuse `require_ssl` if no client could use TLS."""
-    if read_rows(sql, accounts.tls_query)[0]["tls"] != "YES":
+def _with_tls_rules(node: Node, sql: MySqlClient, galera: Galera) -> list[User]:
+    """Return the declared users, of whom the new ones need TLS. An existing one keeps its rule, so its clients keep working.
+
+    Raises:
+        RefusedError: A user needs TLS, and no client could use it.
+    """
+    users = []
+    for user in galera.users:
+        gets_default = _should_use_tls(galera, user) and not _read_login(sql, user)
+        users.append(replace(user, require_ssl=True) if gets_default else user)
+    names = [f"{user.name}@{user.host}" for user in users if user.require_ssl]
+    if names and read_rows(sql, galera.vendor.accounts.tls_query)[0]["tls"] != "YES":
         raise RefusedError(
-            f"{node.name}: galera.users has require_ssl, but the server offers no TLS to clients. Run galera.rolling_restart, and then"
-            " this command again. If the members do not encrypt their own traffic, run galera.enable_tls instead."
+            f"{node.name}: {join_words(names)} must log in by TLS, but the server offers no TLS to clients. Run"
+            " galera.rolling_restart, and then this command again. If the members do not encrypt their own traffic, run"
+            " galera.enable_tls instead. To allow clear text, declare 'require_ssl: false'."
         )
+    return users
+
+
+def _should_use_tls(galera: Galera, user: User) -> bool:
+    """Tell whether a user logs in over the network, and the inventory neither has a rule for it nor switches TLS off."""
+    return user.require_ssl is None and user.host not in _LOCAL_HOSTS and galera.tls is not False
 
 
 def _load_plugins(sql: MySqlClient, plugins: Collection[str]) -> None:

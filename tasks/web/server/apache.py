@@ -30,7 +30,7 @@ def apache(task: Task) -> Result[str]:
     """
     node = Node(task)
     mine = settings_of(task.host, Web)
-    text, config = render_page(mine), render_apache_config(mine)
+    text, config = render_page(mine, tls=not _is_tls_off(task)), render_apache_config(mine)
     node.check_replaceable(mine.page, text, header=_HEADER)
     family = get_family(node)
     unit = family.unit("apache")
@@ -72,8 +72,13 @@ def _reload_if_running(task: Task, *, unit: str) -> None:
         system.reload_service(task, unit=unit)
 
 
-def render_page(mine: Web) -> str:
-    """Return the text of the page, with the password. Diffs and reports redact it."""
+def _is_tls_off(task: Task) -> bool:
+    """Tell whether the inventory switches TLS off. A vain attempt with it would take a member's turn at the load balancer."""
+    return any((host.get("galera") or {}).get("tls") is False for host in task.nornir.inventory.hosts.values())
+
+
+def render_page(mine: Web, *, tls: bool = True) -> str:
+    """Return the text of the page, with the password. Diffs and reports redact it. `tls`: use TLS if the server offers it."""
     return render_own_file(
         _TEMPLATES / "page.php.j2",
         {
@@ -83,6 +88,7 @@ def render_page(mine: Web) -> str:
             "database": quote_php(mine.database),
             "db_port": mine.db_port,
             "table": mine.table,
+            "flags": "WITH_TLS" if tls else "0",
         },
     )
 

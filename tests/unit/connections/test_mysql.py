@@ -50,8 +50,9 @@ class Server:
             capture_output=True,
         )
 
-    def start(self) -> None:
-        own = ["--no-defaults", "--user=root", f"--datadir={self._data}", f"--socket={self.socket}", "--skip-networking"]
+    def start(self, *options: str) -> None:
+        own = ["--no-defaults", "--user=root", f"--datadir={self._data}", f"--socket={self.socket}"]
+        own += options or ["--skip-networking"]
         with self._log.open("wb") as log:
             self._process = subprocess.Popen(["mariadbd", *own, self._tmpdir], stdout=log, stderr=log)
         until(lambda: b"ready for connections" in self._log.read_bytes())

@@ -179,7 +179,7 @@ def test_a_deployment_creates_what_is_missing(scripted: Script) -> None:
     answers: dict[str, Rows] = {"information_schema.SCHEMATA": [], SST_USER: [], LOGIN: [], RECORD: [], GRANTS: []} | ways(
         "*OLD"
     )
-    site = server(scripted, answers, root_password=PASSWORD)
+    site = server(scripted, answers | {"@@have_ssl": [{"tls": "YES"}]}, root_password=PASSWORD, tls=None)
     assert site.run(sync_accounts, on=DB1).exit_code == 0
     assert list_statements(site) == [
         "CREATE SCHEMA IF NOT EXISTS `shop`",
@@ -187,7 +187,7 @@ def test_a_deployment_creates_what_is_missing(scripted: Script) -> None:
         "GRANT RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR, REPLICA MONITOR ON *.* TO mysql@localhost",
         f"ALTER USER 'root'@'localhost' IDENTIFIED VIA unix_socket OR {NATIVE} USING {NEW}",
         "REPLACE INTO nornir_stack.accounts (user, host, privileges) VALUES (app, %, SELECT ON shop.*)",
-        f"CREATE USER app@% IDENTIFIED VIA {NATIVE} USING {NEW}",
+        f"CREATE USER app@% IDENTIFIED VIA {NATIVE} USING {NEW} REQUIRE SSL",
         "GRANT SELECT ON shop.* TO app@%",
     ]
 
@@ -231,6 +231,7 @@ def test_no_removal_narrows_a_grant_that_covers_another_database(scripted: Scrip
         ({"SELECT TABLE_COMMENT": [{"comment": "format 2"}]}, {}, "has format 2"),
         ({}, {"users": [APP | {"plugin": "parsec"}]}, "needs MariaDB 11.6 on all members"),
         ({}, {"users": [APP | {"require_ssl": True}]}, "offers no TLS to clients"),
+        ({LOGIN: []}, {"tls": None}, "app@% must log in by TLS"),
         (ways("*OLD") | VALIDATION, {"root_password": PASSWORD}, "validates passwords"),
         ({LOGIN: []} | VALIDATION, {}, "validates passwords"),
     ],

@@ -41,7 +41,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 def declared(server: Server, grant: str, **more) -> Nornir:
     """Return an inventory with one user who has this grant."""
     user = {"name": "app", "password": Secret(literal="long enough"), "grants": [grant], **more}
-    galera = {"cluster_name": "t", "address": "10.0.0.1", "sst_method": "rsync", "users": [user]}
+    galera = {"cluster_name": "t", "address": "10.0.0.1", "sst_method": "rsync", "tls": False, "users": [user]}
     nornir = fleet({"db": ["db1"]}, {"db1": {"connection": "local", "galera": galera}})
     nornir.inventory.hosts["db1"].connection_options["mysql"] = ConnectionOptions(extras={"socket": str(server.socket)})
     return nornir

@@ -37,9 +37,15 @@ PROBLEM = '<p id="problem">The database cannot be reached: Can&#039;t connect</p
 def test_values_stand_in_the_page_as_strings_of_php() -> None:
     """Quotes and backslashes in a value cannot end the PHP string. The escaped password is redacted too."""
     text = render_page(WEB)
-    assert r"real_connect('cluster.lab', 'page', 'it\'s \\secret', 'd', 3306)" in text
+    assert r"real_connect('cluster.lab', 'page', 'it\'s \\secret', 'd', 3306, null, $flags)" in text
     assert "secret" not in redact(text).replace("The password", "").replace("nornir_stack", "")
     assert quote_php("a") == "'a'"
+
+
+def test_the_page_uses_tls() -> None:
+    """PHP does not do that by itself, and a new user of the database needs it."""
+    assert "connect(WITH_TLS)" in render_page(WEB)
+    assert "connect(WITH_TLS)" not in render_page(WEB, tls=False)
 
 
 def test_a_page_of_others_stays(nr: Nornir, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
