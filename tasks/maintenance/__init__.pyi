@@ -19,3 +19,4 @@ from .rotate_logs import rotate_logs as rotate_logs
 from .rotate_logs import truncate_log as truncate_log
 from .settings import Care as Care
 from .stop_machine import stop_machine as stop_machine
+from .unpack_archive import unpack_archive as unpack_archive

@@ -4,7 +4,8 @@ from collections.abc import Collection, Iterable, Mapping
 
 from nornir.core.inventory import Inventory
 
-from nornir_stack import Chain, Run, Secret, Stage, Survey, bind, chain, hosts, settings_of, shell_hosts
+from nornir_stack import Chain, Run, Secret, Stage, Survey, bind, chain, hosts, join_words, settings_of, shell_hosts
+from nornir_stack.tasks.maintenance.archives.encryption import archive_secrets, secret_ids
 from nornir_stack.tasks.maintenance.archives.list_and_expire import (
     CONFIRM_SECONDS,
     READ_SECONDS,
@@ -20,6 +21,7 @@ from nornir_stack.tasks.maintenance.archives.pack_and_send import (
     clean_up_receiver,
     confirm_archives,
     delete_archives,
+    install_openssl,
     install_socat,
     open_port,
     pack_archive,
@@ -39,11 +41,13 @@ def backup(run: Run) -> None:
 
     The inventory has the hosts that store archives (`maintenance: archive:`). A host gets a new archive only if something changed.
     Otherwise its newest archive is confirmed, once a night. Each run reads all archives, and a damaged one does not count. Old archives
-    are deleted. Only root can read archives, because they have secrets. The run fails if a host has no current archive at its end.
+    are deleted. Only root can read archives, and those on another host are encrypted.
+    The run fails if a host has no current archive at its end.
     """
     list_archives = bind(archive_status, packing=False)
     survey = run.read(list_archives, shell_hosts, name="list archives", allow_missing=True)
     run.refuse(backup_blockers(survey))
+    encrypted_with = _choose_secrets(run, survey)
     _prepare_transport(run, survey)  # this changes /etc, so it comes before the digests
 
     storage_hosts = hosts(*sorted({status.storage_host for status in survey.values() if status.settings}))
@@ -58,7 +62,7 @@ def backup(run: Run) -> None:
     for host in work:
         store = stores[survey[host].storage_host]
         last = newest_archive(store.archives, host)
-        if last is None or last.digest != survey[host].digest:
+        if last is None or last.digest != survey[host].digest or last.secret_id != encrypted_with[host]:
             fresh[host] = archive_name(host, survey[host], [*store.archives, *store.damaged])
         run.warn(
             [f"{host}: its archive lacks {path}. Correct 'maintenance: archive: paths'." for path in survey[host].left_out]
@@ -84,6 +88,27 @@ def backup_blockers(survey: Survey[ArchiveStatus]) -> list[str]:
     return [
         "No host has 'maintenance: archive:' in the inventory. Set it for the hosts to back up (docs/how-to/maintenance.md)."
     ]
+
+
+def _choose_secrets(run: Run, survey: Survey[ArchiveStatus]) -> dict[str, str]:
+    """Return the name of the secret for each host's archive, or '' if it stays on that host. Refuse if one is missing."""
+    chosen = {}
+    missing = []
+    for host in survey.hosts:
+        settings = settings_of(run.inventory.hosts[host], Care).archive
+        if storage_host_of(host, settings) == host:
+            chosen[host] = ""
+        elif secrets := archive_secrets(run.inventory, host):
+            chosen[host] = secret_ids(secrets[0])[-1]
+        else:
+            missing.append(host)
+    if missing:
+        problem = (
+            f"The storage host could read the private keys of {join_words(missing)}, because no secret encrypts their archives."
+        )
+        remedy = "Write the output of `openssl rand -base64 32` to a file, and set 'maintenance: archive: secret' to `!secret file:PATH`."
+        run.refuse([f"{problem} {remedy}"])
+    return chosen
 
 
 def hosts_to_archive(survey: Survey[ArchiveStatus], stores: Survey[ArchiveStatus]) -> dict[str, Archive]:
@@ -148,10 +173,10 @@ def _by_storage_host(survey: Survey[ArchiveStatus], names: Iterable[str]) -> dic
 
 
 def _prepare_transport(run: Run, survey: Survey[ArchiveStatus]) -> None:
-    """Install socat and open the port, for archives that go to another host."""
+    """Install the programs and open the port, for archives that go to another host."""
     sending = [host for host, status in survey.items() if status.settings is not None and status.storage_host != host]
     if sending:
-        run.stage("install socat", [install_socat], hosts(*sending), max_failures=len(sending))
+        run.stage("install socat", [install_socat, install_openssl], hosts(*sending), max_failures=len(sending))
     for storage_host, senders in _by_storage_host(survey, sending).items():
         tasks = (install_socat, bind(open_port, senders=tuple(senders)))
         run.stage(f"prepare {storage_host}", tasks, hosts(storage_host), max_failures=1)

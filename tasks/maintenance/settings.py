@@ -7,6 +7,7 @@ from typing import Annotated, ClassVar
 from nornir.core.inventory import Inventory
 from pydantic import AfterValidator, Field
 
+from nornir_stack import Secret
 from nornir_stack.settings import (
     AbsolutePath,
     LargeSize,
@@ -25,6 +26,7 @@ RotationLabel = Annotated[str, matching(r"[a-z0-9][a-z0-9-]*", "a label: lower-c
 Amount = Annotated[float, Field(ge=0)]
 # The first value gives a warning, the second one a severe problem.
 Limits = tuple[Amount, Amount]
+ARCHIVE_SECONDS = 3600.0  # to pack, encrypt, verify or unpack one archive
 FULL_PERCENT = 90  # from which a disk counts as full
 MAX_CLOUD_BACKUP_DAYS = 2  # one night without a backup has its own alert, from the job
 MAX_DISK_WEAR = 90  # percent of the life that the maker of an NVMe disk states
@@ -73,6 +75,7 @@ class Archive:
         paths: Files and folders of the host. /etc includes Keystone's keys, Swift's rings and their builder files.
         storage_host: The host of the inventory that stores the archives. `schedule install` needs it. Without it, each host
             keeps its own.
+        secret: Encrypts the archives that go to another host. By default `openstack.secret`. Without it, they are lost.
         folder: The folder on the storage host.
         keep: The number of archives to keep.
         days: `maintenance.check_health` reports a newest archive that is older than this.
@@ -80,6 +83,7 @@ class Archive:
 
     paths: tuple[AbsolutePath, ...] = ("/etc", "/root/.ssh", "/var/spool/cron")
     storage_host: Text | None = None
+    secret: Secret | None = None
     folder: AbsolutePath = "/var/backups/site"
     keep: PositiveInt = 14
     days: Annotated[float, Field(gt=0)] = 1.5

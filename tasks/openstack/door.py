@@ -39,6 +39,7 @@ lazy from nornir_stack.tasks.openstack.topology import (
     address_of,
     cloud_password,
     cloud_secret,
+    controller_settings,
     get_topology,
 )
 lazy from nornir_stack.tasks.openstack.upkeep.maintenance_hooks import CLOUD_UPKEEP

@@ -31,7 +31,9 @@ from nornir_stack.tasks.openstack.door import (
 )
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
 
-_FOLLOWERS = frozenset({"openstack.secret", "ceph.secret"})  # they know that the secret has two parts
+_FOLLOWERS = frozenset(
+    {"openstack.secret", "ceph.secret", "maintenance.archive.secret"}
+)  # they know that the secret has two parts
 _CONTINUED = "This run completed an earlier change. If that secret has leaked since, run site.change_secret once more."
 
 

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from nornir_stack import Chain, Secret, Stage, bind, hosts
+from nornir_stack.tasks import maintenance
 from nornir_stack.tasks.maintenance.backup import backup
 from nornir_stack.tasks.maintenance.check_health import check_health
 from tests.integration.cloud_lab import enter, well
@@ -27,7 +29,7 @@ CARE = {
     "memory_pressure": [100, 100],
     "lists_days": [100000, 100000],
     "security_updates": [10000, 10000],
-    "archive": {"storage_host": "keep1", "keep": 2},
+    "archive": {"storage_host": "keep1", "keep": 2, "secret": Secret(literal="the-secret-of-archives-q8Zr1mVx")},
 }
 # Keystone's keys, Swift's rings, and a fake virsh with one VM.
 NODE = r"""
@@ -44,7 +46,6 @@ X
 chmod 755 /usr/bin/virsh
 """
 SHELF = "cd /var/backups/site && stat -c '%a %U %Y %n' . */ */*.tar.gz; ls -A"
-NEWEST = "ls -d /var/backups/site/node1/*.tar.gz | tail -n 1"
 
 
 @pytest.fixture(scope="module")
@@ -66,6 +67,17 @@ def looked(lab: Lab) -> str:
 
 def archives(lab: Lab, node: str = "node1") -> list[str]:
     return enter(lab, "keep1", f"ls -d /var/backups/site/{node}/*.tar.gz || :").split()
+
+
+def get_back(lab: Lab, path: str) -> str:
+    """Copy the newest archive of node1 to that host, and return a file of it."""
+    newest = archives(lab)[-1]
+    copy = f"/root/{newest.rpartition('/')[2]}"
+    (lab.container("node1").root / copy[1:]).write_bytes((lab.container("keep1").root / newest[1:]).read_bytes())
+    unpack = bind(maintenance.unpack_archive, archive=copy, path=path, to="/root/back")
+    with nornir(lab, {"node": ["node1", "node2", "keep1"]}, {"node": {"maintenance": CARE}}) as nr:
+        well(Chain("get back", Stage("unpack", [unpack], hosts("node1"))).run(nr))
+    return enter(lab, "node1", 'cat "/root/back/$1" && rm -r /root/back', path)
 
 
 def test_two_nights(lab: Lab) -> None:
@@ -97,9 +109,10 @@ def test_two_nights(lab: Lab) -> None:
     assert [text for text in confirmed.changed if "confirm" in text]
     assert len(archives(lab)) == 2
     assert "is 4 days old" not in looked(lab)
-    one = enter(lab, "keep1", f'tar -xzOf "$({NEWEST})" etc/keystone/fernet-keys/0')
-    assert one == KEY
-    domain = enter(lab, "keep1", f'tar -xzOf "$({NEWEST})" extra/libvirt/vm-ctl.xml')
+    assert enter(lab, "keep1", 'tar -tzf "$1"', archives(lab)[-1]).split() == ["extra/format", "extra/key", "encrypted"]
+    assert "etc/passwd" in enter(lab, "keep1", 'tar -tzf "$1"', archives(lab, "keep1")[-1]).split()
+    assert get_back(lab, "etc/keystone/fernet-keys/0") == KEY
+    domain = get_back(lab, "extra/libvirt/vm-ctl.xml")
     assert domain == "<domain type='kvm'><name>ctl</name></domain>\n"
     for node in ("node1", "keep1"):
         assert lab.enter(node, "sh", "-c", "ls /run/nornir-stack-look* /var/lib/nornir-stack/archive").stdout == ""
@@ -139,7 +152,7 @@ def test_archives_in_one_second(lab: Lab) -> None:
     for content in ("first", "second", "first"):
         enter(lab, "node1", 'echo "$1" >/etc/changed; touch -d @0 /etc/changed', content)
         well(run(lab))
-        assert enter(lab, "keep1", f'tar -xzOf "$({NEWEST})" etc/changed') == f"{content}\n"
+        assert get_back(lab, "etc/changed") == f"{content}\n"
     enter(lab, "node1", "rm /usr/local/bin/date")
 
 
@@ -151,7 +164,7 @@ def test_a_harmed_archive_is_replaced(lab: Lab, harm: str, seed: int) -> None:
     newest = archives(lab)[-1]
     harm_file(lab.container("keep1").root / newest[1:], harm, seed)
     report = well(run(lab))
-    assert enter(lab, "keep1", f'tar -xzOf "$({NEWEST})" etc/changed') == f"{harm}\n"
+    assert get_back(lab, "etc/changed") == f"{harm}\n"
     if harm != "remove":
         assert (report.exit_code, f"{newest} is damaged" in report.to_json()) == (3, True)
         enter(lab, "keep1", 'rm "$1"', newest)

@@ -2,6 +2,7 @@
 
 An archive is named HOST-TIME-DIGEST.tar.gz. The digest is that of the packed content. So if nothing changed, the newest archive is
 only confirmed, by the time of its file. Each run reads all stored archives, so that a damaged one does not count.
+An archive on another host has its content in an encrypted file: see encryption.py.
 """
 
 import re
@@ -15,15 +16,16 @@ from nornir.core.task import Task
 
 from nornir_stack import Node, Result, read_script, settings_of, sh
 from nornir_stack.stored_formats import StoredFormat
+from nornir_stack.tasks.maintenance.archives.encryption import ENCRYPTED_FORMAT
 from nornir_stack.tasks.maintenance.settings import Archive, Backup, Care
 from nornir_stack.tasks.storage.door import LABEL_TIME, Retention
 from nornir_stack.tasks.vm.door import ASK_LIBVIRT
 
 DIGITS = 12
 CONFIRM_SECONDS = 12 * 3600  # confirm an archive only once a night
-_NAME = re.compile(r"(?P<node>.+)-(?P<time>\d{8}T\d{6}Z)-(?P<digest>[0-9a-f]{12})\.tar\.gz", re.ASCII)
-ARCHIVE_FORMAT = StoredFormat("the archive")
-CONTENT = f"format={shlex.quote(ARCHIVE_FORMAT.format_text(''))}\n" + ASK_LIBVIRT + read_script("content.sh")
+ARCHIVE_NAME = re.compile(r"(?P<node>.+)-(?P<time>\d{8}T\d{6}Z)-(?P<digest>[0-9a-f]{12})\.tar\.gz", re.ASCII)
+_PLAIN_FORMAT = StoredFormat("the archive")
+CONTENT = f"format={shlex.quote(_PLAIN_FORMAT.format_text(''))}\n" + ASK_LIBVIRT + read_script("content.sh")
 _INSPECT = read_script("inspect.sh")
 READ_SECONDS = 3600.0
 _STATUS = CONTENT + read_script("status.sh")
@@ -40,6 +42,15 @@ class StoredArchive:
     confirmed: float
     size: int
     mode: str
+    secret_id: str = ""  # of the secret that encrypted it, once it was read
+
+
+@dataclass(frozen=True)
+class ArchiveContent:
+    """The SHA-256 of an archive's tar stream, and the name of the secret that encrypted it. A plain archive has no such name."""
+
+    digest: str
+    secret_id: str
 
 
 @dataclass(frozen=True)
@@ -92,16 +103,28 @@ def inspect_archives(task: Task) -> Result[ArchiveStatus]:
     node = Node(task)
     status = archive_status(task, packing=False).value
     paths = [archive.path for archive in status.archives]
-    lines = node.read(sh(_INSPECT, *paths, label="read the archives"), timeout=READ_SECONDS).lines if paths else []
     whole, damaged = [], []
-    for archive, line in zip(status.archives, lines, strict=True):
-        digest, _, version = line.partition(" ")
-        if digest == "damaged":
+    for archive, content in zip(status.archives, inspect_files(node, paths), strict=True):
+        if content is None:
             damaged.append(archive)
         else:
-            ARCHIVE_FORMAT.parse_text(version, where=archive.path)
-            whole.append(replace(archive, digest=digest[:DIGITS]))
+            whole.append(replace(archive, digest=content.digest[:DIGITS], secret_id=content.secret_id))
     return node.result(replace(status, archives=tuple(whole), damaged=tuple(damaged)))
+
+
+def inspect_files(node: Node, paths: Sequence[str]) -> list[ArchiveContent | None]:
+    """Read archives completely. None stands for a damaged one. Raise LaterFormatError if a later release wrote one."""
+    lines = node.read(sh(_INSPECT, *paths, label="read the archives"), timeout=READ_SECONDS).lines if paths else []
+    contents: list[ArchiveContent | None] = []
+    for path, line in zip(paths, lines, strict=True):
+        content, _, version = line.partition(" ")
+        if content == "damaged":
+            contents.append(None)
+            continue
+        ENCRYPTED_FORMAT.parse_text(version, where=path)
+        digest, _, secret_id = content.partition(":")
+        contents.append(ArchiveContent(digest, secret_id))
+    return contents
 
 
 def tar_paths(settings: Archive | None) -> list[str]:
@@ -144,7 +167,7 @@ def parse_archive_status(text: str, settings: Archive | None, storage_host: str)
             left_out.append(f"{rest}, which is another file system")
         elif word == "kept":
             confirmed, size, mode, path = rest.split(" ", 3)
-            if found := _NAME.fullmatch(path.rpartition("/")[2]):
+            if found := ARCHIVE_NAME.fullmatch(path.rpartition("/")[2]):
                 made = (found["node"], found["time"], found["digest"])
                 kept.append(StoredArchive(path, *made, float(confirmed), int(size), mode))
     archives = tuple(sorted(kept, key=lambda one: (one.time, one.confirmed)))

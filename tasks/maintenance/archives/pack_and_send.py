@@ -7,9 +7,10 @@ from nornir.core.task import Task
 
 from nornir_stack import CommandError, Node, RefusedError, Result, Secret, read_script, sh
 from nornir_stack.tasks import system
-from nornir_stack.tasks.maintenance.archives.list_and_expire import CONTENT, tar_paths
+from nornir_stack.tasks.maintenance.archives.encryption import encrypt
+from nornir_stack.tasks.maintenance.archives.list_and_expire import CONTENT, storage_host_of, tar_paths
 from nornir_stack.tasks.maintenance.role_hooks import upkeep_of
-from nornir_stack.tasks.maintenance.settings import Archive
+from nornir_stack.tasks.maintenance.settings import ARCHIVE_SECONDS, Archive
 from nornir_stack.tasks.storage.door import (
     RECEIVE_UNIT,
     TRANSFER_PORT,
@@ -25,23 +26,32 @@ INCOMING = ".coming"
 _PACK = CONTENT + read_script("pack.sh")
 STORE = read_script("store.sh")
 _SEND = read_script("send_archive.sh")
-_ARCHIVE_SECONDS = 3600.0
+_PLAIN = "plain.tar.gz"  # an archive that leaves the host gets its name only after it is encrypted
 
 
 def pack_archive(task: Task, *, archive: str, settings: Archive) -> None:
-    """Pack the archive of this host. Only root can read it."""
+    """Pack the archive of this host. Only root can read it. It is encrypted if another host stores it."""
     node = Node(task)
-    node.change(
-        sh(_PACK, STATE, archive, *tar_paths(settings), label=f"pack {archive}"),
-        timeout=_ARCHIVE_SECONDS,
+    is_leaving = storage_host_of(node.name, settings) != node.name
+    packed = node.change(
+        sh(_PACK, STATE, _PLAIN if is_leaving else archive, *tar_paths(settings), label=f"pack {archive}"),
+        timeout=ARCHIVE_SECONDS,
         description=f"pack {', '.join(settings.paths)}",
         idempotent=True,
     )
+    if is_leaving:
+        digest = "" if node.dry_run else packed.text.partition(" ")[0]
+        encrypt(node, STATE, plain=_PLAIN, digest=digest, archive=archive)
 
 
 def install_socat(task: Task) -> None:
     """Install socat, which sends archives between hosts."""
     system.packages(task, present=("socat",))
+
+
+def install_openssl(task: Task) -> None:
+    """Install OpenSSL, which encrypts archives."""
+    system.packages(task, present=("openssl",))
 
 
 def open_port(task: Task, *, senders: Sequence[str]) -> None:
@@ -100,7 +110,7 @@ def store_archive(task: Task, *, archive: str, folder: str, host: str, transferr
             return node.skipped(f"{archive} did not arrive completely")
     node.change(
         sh(STORE, place, archive, f"{folder}/{host}", label=f"verify {archive}"),
-        timeout=_ARCHIVE_SECONDS,
+        timeout=ARCHIVE_SECONDS,
         description=f"store {archive}",
         diff=f"+{folder}/{host}/{archive}\n",
     )

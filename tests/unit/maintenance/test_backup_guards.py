@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack import Node
+from nornir_stack import Node, Secret
 from nornir_stack.reports.report import Interrupted
+from nornir_stack.tasks.maintenance.archives.encryption import secret_ids
 from nornir_stack.tasks.maintenance.archives.pack_and_send import _PACK, STATE, STORE
 from nornir_stack.tasks.maintenance.backup import backup
 from nornir_stack.tasks.system.firewalls.open_ports import firewall
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 FOLDER = "/var/backups/site"
 INCOMING = f"{FOLDER}/.coming"
 NOW, TODAY, OLD_DIGEST, NEW_DIGEST = 1_796_000_000, 29, "0123456789ab", "ba9876543210"
+SECRET = Secret(literal="the-secret-of-archives-q8Zr1mVx")
 CLEAN_UP = "keep: delete unfinished archives"
 
 
@@ -41,7 +43,7 @@ class Archives:
     """The host `keep` stores two archives each of itself and of `ctl`. Only `ctl` has changed since."""
 
     def __init__(self, scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
-        settings = {"maintenance": {"archive": {"storage_host": "keep", "keep": 2}}}
+        settings = {"maintenance": {"archive": {"storage_host": "keep", "keep": 2, "secret": SECRET}}}
         self.site = scripted(fleet({"web": ["ctl", "keep"]}, {"ctl": settings, "keep": settings}))
         self.digests = {"ctl": NEW_DIGEST, "keep": OLD_DIGEST}
         self.mode = "600"
@@ -69,7 +71,11 @@ class Archives:
         return "\n".join([*lines, *(f"kept {NOW - self.age} 2000 {self.mode} {path}" for path in paths)])
 
     def _inspect(self, command: Command) -> str:
-        return "\n".join(self.files[path] or path[-19:-7] for path in command.argv[4:])
+        lines = []
+        for path in command.argv[4:]:
+            secret_id = f":{secret_ids(SECRET)[-1]}" if "/ctl/" in path else ""
+            lines.append(self.files[path] or path[-19:-7] + secret_id)
+        return "\n".join(lines)
 
     def _store(self, command: Command) -> None:
         _, name, folder = command.argv[4:]
@@ -90,6 +96,7 @@ def test_only_the_oldest_archive_is_deleted(archives: Archives) -> None:
     assert archives.site.run(backup()).ok
     assert archives.site.changes == [
         "ctl: pack /etc, /root/.ssh, /var/spool/cron",
+        "ctl: encrypt the archive",
         "keep: create the folder for an archive",
         "keep: listen on port 4569",
         "keep: wait until port 4569 is open",
@@ -99,6 +106,19 @@ def test_only_the_oldest_archive_is_deleted(archives: Archives) -> None:
         "keep: delete 1 archives",
     ]
     assert archives.deleted() == [("rm", "-f", "--", archive("ctl", 1))]
+
+
+def test_no_archive_leaves_its_host_without_a_secret(archives: Archives) -> None:
+    archives.site.nr.inventory.hosts["ctl"].data["maintenance"] = {"archive": {"storage_host": "keep"}}
+    assert "could read the private keys of ctl," in archives.site.refusal(backup())
+
+
+@pytest.mark.parametrize("stored", [OLD_DIGEST, f"{OLD_DIGEST}:0011223344556677 format 2"], ids=["plain", "other secret"])
+def test_an_unchanged_host_gets_an_archive_with_the_present_secret(archives: Archives, stored: str) -> None:
+    archives.digests["ctl"] = OLD_DIGEST
+    archives.files[archive("ctl", 2)] = stored
+    assert archives.site.run(backup()).ok
+    assert "ctl: encrypt the archive" in archives.site.changes
 
 
 def test_only_the_newest_archive_counts(archives: Archives) -> None:
@@ -153,8 +173,8 @@ def test_a_damaged_archive_does_not_count(archives: Archives) -> None:
 
 
 def test_an_archive_of_a_later_release_is_refused(archives: Archives) -> None:
-    archives.files[archive("ctl", 1)] = f"{OLD_DIGEST} format 2"
-    assert f"{archive('ctl', 1)}: the archive has format 2" in archives.site.refusal(backup())
+    archives.files[archive("ctl", 1)] = f"{OLD_DIGEST} format 3"
+    assert f"{archive('ctl', 1)}: the archive has format 3" in archives.site.refusal(backup())
 
 
 @pytest.mark.parametrize(("failing", "exit_code"), [("none", 0), ("list", 1), ("dumpxml", 1), ("pool-list", 0)])
