@@ -8,6 +8,8 @@ lazy from nornir_stack.tasks.storage.backups.between_hosts import (
     new_tls_identity,
     socat_send,
     start_receiver,
+    tls_client,
+    tls_server,
     wait_received,
 )
 lazy from nornir_stack.tasks.storage.backups.bucket_settings import BackupBucket

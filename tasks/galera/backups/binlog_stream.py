@@ -22,12 +22,13 @@ from nornir_stack.tasks.galera.backups.take_backup import transfer_address
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.member.observe import read_last_member
 from nornir_stack.tasks.galera.settings import BINLOG_PORT
-from nornir_stack.tasks.storage.door import new_tls_identity
-from nornir_stack.text import format_endpoint
+from nornir_stack.tasks.storage.door import new_tls_identity, tls_client, tls_server
+from nornir_stack.text import url_host
 
 UNIT, RECEIVER = "galera-binlogs", "galera-binlogs-receiver"
 POSITION = f"/var/lib/nornir-stack/{UNIT}"
 STORAGE_HOST = READ_PASSWORD + read_script("storage_host.sh")
+TO_BUCKET = RCLONE + read_script("stream_to_bucket.sh")
 _COPY_SECONDS = 10  # the pause between two copies
 STREAM_BINLOGS = f"pause={_COPY_SECONDS}\n" + read_script("stream_binlogs.sh")
 _IDENTITY_DAYS = 3650  # a stream ends with the next backup
@@ -51,7 +52,7 @@ RestartPreventExitStatus=3
 [Install]
 WantedBy=multi-user.target
 """
-_RECEIVE = read_script("receive_binlogs.sh")
+RECEIVE_BINLOGS = read_script("receive_binlogs.sh")
 _START = 'systemctl daemon-reload && systemctl enable --quiet "$1" && systemctl restart "$1"'
 _WAIT = read_script("wait_for_stream.sh")
 _STOP = 'systemctl disable --quiet --now "$1"; shift; rm -f -- "$@" && systemctl daemon-reload'
@@ -81,19 +82,6 @@ class BinlogStream:
     other_logs: Mapping[str, str] = field(default_factory=dict)
 
 
-@dataclass(frozen=True)
-class StreamInputs:
-    """What a stream needs to know about the host with the backup.
-
-    Attributes:
-        logs: The binary logs in the backup.
-        address: The address at which the members reach the host.
-    """
-
-    logs: tuple[str, ...]
-    address: str
-
-
 def can_stream(run: Run, stream: BinlogStream) -> bool:
     """Tell whether the receiver of the binary logs is free. If it is not, say so in the report."""
     host = stream.storage_host
@@ -116,21 +104,20 @@ def start_stream(run: Run, stream: BinlogStream) -> None:
     """Let the members stream their binary logs after a backup, if the backup has any."""
     host = stream.storage_host
     read = bind(read_logs, folder=stream.folder, label=stream.label)
-    sources = run.read(read, hosts(host), name="binary logs").require_all()
-    source = sources[host]
-    if not source.logs:
+    logs = run.read(read, hosts(host), name="binary logs").require_all()[host]
+    if not logs:
         return
-    for stage in stream_stages(stream, source):
+    for stage in stream_stages(stream, logs[-1]):
         run.include(stage)
 
 
-def read_logs(task: Task, *, folder: str, label: str) -> Result[StreamInputs]:
+def read_logs(task: Task, *, folder: str, label: str) -> Result[tuple[str, ...]]:
     """List the binary logs in a backup."""
     node = Node(task)
     home = cluster_folder(node, folder)
     text = node.read_file(f"{home}/{label}/{MANIFEST}")
     logs = parse_manifest(text, label).logs if text else ()
-    return node.result(StreamInputs(logs, transfer_address(task.nornir.inventory, node.name)))
+    return node.result(logs)
 
 
 def _other_cluster(node: Node, folder: str) -> str:
@@ -152,16 +139,16 @@ def receiver_target(script: str) -> PurePosixPath | None:
     return PurePosixPath(words[2]) if words else None
 
 
-def stream_stages(stream: BinlogStream, source: StreamInputs) -> list[Stage]:
+def stream_stages(stream: BinlogStream, last_log: str) -> list[Stage]:
     """Build the stages that start a stream after the last log of the backup. The old streams end last, so that there is no gap."""
     host, label = stream.storage_host, stream.label
-    logs = {stream.member: next_binlog(source.logs[-1]), **stream.other_logs}
+    logs = {stream.member: next_binlog(last_log), **stream.other_logs}
     stages = []
     if stream.to_bucket:
         start = bind(stream_to_bucket, label=label, member=stream.member, logs=logs)
     else:
-        identity = new_tls_identity(source.address, days=_IDENTITY_DAYS)
-        receive = bind(receive_binlogs, folder=stream.folder, label=label, identity=identity)
+        identity = new_tls_identity(days=_IDENTITY_DAYS)
+        receive = bind(receive_binlogs, folder=stream.folder, label=label, others=tuple(stream.other_logs), identity=identity)
         stages.append(Stage("receive binary logs", [receive], hosts(host)))
         start = bind(stream_to_host, storage_host=host, label=label, member=stream.member, logs=logs, identity=identity)
     stages.append(Stage("stream binary logs", [start], hosts(stream.member)))
@@ -183,8 +170,7 @@ def stream_to_bucket(task: Task, *, label: str, member: str, logs: Mapping[str, 
     node = Node(task)
     require_password(task.nornir.inventory)
     access, secrets = bucket_access(node)
-    what = (f"/{label}/{STREAM}", label, logs[node.name])
-    _start_stream(node, what, RCLONE, access=access, secrets=secrets, is_other=node.name != member)
+    _start_stream(node, (label, logs[node.name]), TO_BUCKET, access=access, secrets=secrets, is_other=node.name != member)
 
 
 def stream_to_host(
@@ -197,15 +183,15 @@ def stream_to_host(
         identity: TLS key and certificate of both hosts.
     """
     node = Node(task)
-    url = f"https://{format_endpoint(transfer_address(task.nornir.inventory, storage_host), BINLOG_PORT)}"
-    # rclone finds the key in the same file: text before a PEM block is permitted (RFC 7468, section 2).
+    receiver = tls_client(transfer_address(task.nornir.inventory, storage_host), BINLOG_PORT, _secrets(UNIT))
+    # socat finds the key in the same file: text before a PEM block is permitted (RFC 7468, section 2).
     secrets = Secret(literal=f"{get_password(task.nornir.inventory)}\n{identity.reveal()}")
-    what = ("", label, logs[node.name])
-    _start_stream(node, what, STORAGE_HOST, access=(url, _secrets(UNIT)), secrets=secrets, is_other=node.name != member)
+    what = (label, logs[node.name])
+    _start_stream(node, what, STORAGE_HOST, access=(receiver,), secrets=secrets, is_other=node.name != member)
 
 
-def receive_binlogs(task: Task, *, folder: str, label: str, identity: Secret) -> None:
-    """Let a member write binary logs into the folder of its backup on this host. It has no access to other folders."""
+def receive_binlogs(task: Task, *, folder: str, label: str, others: Sequence[str], identity: Secret) -> None:
+    """Let the member of a backup and the `others` add binary logs to its folder on this host. They can do nothing else here."""
     node = Node(task)
     inventory = task.nornir.inventory
     system.firewall(
@@ -215,11 +201,16 @@ def receive_binlogs(task: Task, *, folder: str, label: str, identity: Secret) ->
         sources=[transfer_address(inventory, name) for name in DB.resolve(inventory)],
     )
     target = f"{cluster_folder(node, folder)}/{label}/{STREAM}"
-    values = (target, format_endpoint(transfer_address(inventory, node.name), BINLOG_PORT), _secrets(RECEIVER))
-    system.packages(task, present=("rclone",))
+    values = (target, listen_address(transfer_address(inventory, node.name), BINLOG_PORT, _secrets(RECEIVER)), *others)
+    system.packages(task, present=("socat",))
     _start_service(
-        node, RECEIVER, _RECEIVE, values, description="Receives the binary logs of a Galera member", secrets=identity
+        node, RECEIVER, RECEIVE_BINLOGS, values, description="Receives the binary logs of a Galera member", secrets=identity
     )
+
+
+def listen_address(address: str, port: int, tls_file: str) -> str:
+    """Return the address with which socat serves the members."""
+    return f"{tls_server(address, port, tls_file)},bind={url_host(address)},fork"
 
 
 def stop_receiver(task: Task, *, folder: str) -> None:
@@ -254,20 +245,20 @@ def read_stream(node: Node) -> BackupStore:
 
 
 def _start_stream(
-    node: Node, what: tuple[str, str, str], store: str, *, access: Sequence[str], secrets: Secret, is_other: bool
+    node: Node, what: tuple[str, str], store: str, *, access: Sequence[str], secrets: Secret, is_other: bool
 ) -> None:
     """Start to copy binary logs. On the member of the backup, wait until all present ones are in the store.
 
     Args:
         node: The member.
-        what: The folder in the store, the backup, and the first log to copy.
-        store: A script that sets `$store`.
+        what: The backup, and the first log to copy.
+        store: A script that defines how the files get into the store.
         access: Its arguments.
         secrets: Its standard input.
         is_other: This member did not make the backup.
     """
     files = read_last_member(node).files
-    system.packages(node.task, present=("rclone",))
+    system.packages(node.task, present=("rclone", "socat"))
     values = (*access, *what, files.binlog_folder, files.binlog_index, POSITION, node.name if is_other else "")
     description = "Copies the binary logs of this Galera member to the store of its backups"
     node.make_directory(POSITION.rpartition("/")[0])
@@ -276,7 +267,7 @@ def _start_stream(
         node.change("systemctl", "stop", UNIT, idempotent=True)
     _start_service(node, UNIT, store + STREAM_BINLOGS, values, description=description, secrets=secrets)
     if not is_other:
-        wait = sh(_WAIT, UNIT, POSITION, what[1], label="wait until the binary logs are in the store")
+        wait = sh(_WAIT, UNIT, POSITION, what[0], label="wait until the binary logs are in the store")
         node.change(wait, timeout=_START_SECONDS, idempotent=True)
 
 

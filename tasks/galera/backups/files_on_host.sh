@@ -4,11 +4,11 @@ export LC_ALL=C
 cd -- "$1" || exit
 shift
 hashed=.
-list_files() { find "$1/" -type f -printf '%s %P\n'; }
+list_files() { find "$1/" -ignore_readdir_race -type f -printf '%s %P\n'; }
 print_sums() { cat -- "$1/files.sha256" 2>/dev/null; }
 hash_files() (
     cd -- "$1" || exit
-    find . -type f ! -name '*.bin' -printf '%P\0' | xargs -0 -r sha256sum --
+    find . ! -name '.incoming.*' -type f ! -name '*.bin' -printf '%P\0' | xargs -0 -r sha256sum --
     [ -n "$(find . -name '*.bin' -print -quit)" ] || exit 0
     use_crypt "$PWD"
     rclone hashsum sha256 --quiet --download crypt:

@@ -1,4 +1,62 @@
 # shellcheck shell=sh
-# Serve folder $1 at address $2 to the members that have certificate $3.
+# Let the members add to the stream in the folder $1, which is LABEL/stream. They can read, replace and delete nothing.
+# $2: the address at which socat listens, then the members that copy their logs besides that of the backup.
+# socat starts this file again for each connection. A request is a header of 512 bytes with a path and a length, and then that file.
+# A server for files that only appends would not do: a new part could take the place of an old one in a restore, and marks must move.
+folder=$1 listen=$2; shift 2
+export LC_ALL=C
 umask 077
-mkdir -p -- "$1" && exec rclone serve webdav --quiet --addr "$2" --cert "$3" --key "$3" --client-ca "$3" -- "$1"
+if [ -z "${IS_CONNECTED-}" ]; then
+    export IS_CONNECTED=yes
+    mkdir -p -- "$folder" && rm -f -- "$folder"/.incoming.* && exec socat -T 120 -t 120 "$listen" "EXEC:/bin/sh $0"
+    exit
+fi
+# socat would drop the answer of a script that fails.
+refuse() { echo "refused: $1"; exit 0; }
+matches() { printf '%s\n' "$1" | grep -q -x -E -- "$2"; }
+number='(0|[1-9][0-9]{0,17})' position="(-1|$number)" sum='[0-9a-f]{64}' log='[[:alnum:]_][^/[:space:]]*\.[0-9]+'
+most=34000000 # a part of 32 MiB, encrypted
+
+# A restore joins the parts in the order of their names, and takes each byte from the first part that has it.
+add_part() {
+    name=${path#*/} parts=${path%%/*}
+    matches "$name" "$log\\.[0-9]{12}--${number}_${number}_${number}_${position}_${position}_$sum(\\.bin)?" || refuse "this is no part"
+    mkdir -p -- "$parts" || exit
+    last=$(find "$parts" -type f -printf '%f\n' | sed 's/\.bin$//' | sort | tail -n 1)
+    if ! printf '%s\n' "$last" "${name%.bin}" | sort -C -u; then
+        echo "has $last"
+        exit
+    fi
+    mv -T -- "$incoming" "$path" && sync -- "$parts"
+}
+
+# A mark never goes back, because a restore would end there.
+move_mark() {
+    [ "$length" -le 512 ] || refuse "this is no mark"
+    read -r mark <"$incoming"
+    label=${folder%/*}
+    matches "$mark" "stream 2 ${label##*/} $number $position $log $number $number $number $sum" || refuse "this is no mark"
+    [ "$(printf '%s\n' "${mark% *}" | sha256sum | cut -c 1-64)" = "${mark##* }" ] || refuse "the mark is damaged"
+    # shellcheck disable=SC2046 # the time and the position of both marks
+    set -- $(printf '%s\n' "$mark" | cut -d ' ' -f 4,5) $(cut -d ' ' -f 4,5 -- "$path" 2>/dev/null)
+    if [ "$1" -lt "${3:-0}" ] || [ "$2" -lt "${4:--1}" ]; then return 0; fi
+    printf '%s\n' "$mark" >"$incoming" && sync -- "$incoming" && mv -T -- "$incoming" "$path"
+}
+
+cd -- "$folder" || exit
+header=$(dd bs=512 count=1 iflag=fullblock status=none | tr -cd '[:print:]')
+path=${header%% *} length=${header##* } action=
+for member in "" "$@"; do
+    case $path in
+        "parts${member:+.$member}"/*) action=add_part ;;
+        "until${member:+.$member}") action=move_mark ;;
+    esac
+done
+{ matches "$length" "$number" && [ "$length" -le "$most" ]; } || refuse "wrong length"
+incoming=$(mktemp .incoming.XXXXXXXX) || refuse "the storage host cannot write"
+trap 'rm -f -- "$incoming"' EXIT
+{ head -c "$length" >"$incoming" && sync -- "$incoming"; } || refuse "the storage host cannot write"
+[ "$(stat -c %s -- "$incoming")" = "$length" ] || refuse "the file is incomplete"
+[ -n "$action" ] || refuse "this is no file of a stream"
+exec 9<.
+flock 9 && "$action" && echo stored

@@ -1,6 +1,15 @@
-# shellcheck shell=sh disable=SC2034,SC2154
-# Use a folder of the storage host with rclone. $1: its URL, $2: the key and certificate of both hosts. The caller sets $password.
-export LC_ALL=C RCLONE_CONFIG=/dev/null RCLONE_CONFIG_STORE_TYPE=webdav RCLONE_CONFIG_STORE_VENDOR=other RCLONE_CONFIG_STORE_URL="$1"
-export RCLONE_CA_CERT="$2" RCLONE_CLIENT_CERT="$2" RCLONE_CLIENT_KEY="$2"
-store=store:; shift 2
-if [ -n "$password" ]; then use_crypt "$store"; encrypted=crypt:; fi
+# shellcheck shell=sh disable=SC2154
+# The functions that stream_binlogs.sh needs, for receive_binlogs.sh on the storage host. $1: its address for socat.
+# The caller sets $password.
+export LC_ALL=C
+receiver=$1; shift
+send() { { printf '%-492s %19s' "$1" "$2"; cat; } | socat -T 120 -t 120 STDIO "$receiver,shut-none"; }
+put_mark() { printf '%s\n' "$2" | send "$1" $((${#2} + 1)); }
+put_part() {
+    suffix=${password:+.bin}
+    if [ -n "$password" ]; then
+        use_crypt "${2%/*}"
+        rclone rcat --quiet "crypt:${2##*/}" <"$2" || return
+    fi
+    send "$1$suffix" "$(stat -c %s -- "$2$suffix")" <"$2$suffix"
+}

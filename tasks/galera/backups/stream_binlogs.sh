@@ -1,10 +1,10 @@
 # shellcheck shell=sh disable=SC2154
 # Copy what is new in the binary logs of this member to a store, every $pause seconds. docs/reference/galera-backups.md has the formats.
-# The caller sets $pause and $store, and $encrypted if only the parts are encrypted.
-# $1: folder in the store, $2: label of the backup that the logs continue, $3: the first log to copy, $4: the folder of the logs,
-# $5: their index, $6: a file for the state, so that a restart continues, $7: the name of this member, unless it made the backup.
-label=$2 log=$3 data=$4 index=$5 state=$6 member=$7
-parts=${encrypted:-$store}$1/parts${member:+.$member} until=$store$1/until${member:+.$member}
+# The caller sets $pause, and defines `put_mark PATH TEXT` and `put_part PATH FILE`, which print `stored` or another answer.
+# $1: label of the backup that the logs continue, $2: the first log to copy, $3: the folder of the logs, $4: their index,
+# $5: a file for the state, so that a restart continues, $6: the name of this member, unless it made the backup.
+label=$1 log=$2 data=$3 index=$4 state=$5 member=$6
+parts=parts${member:+.$member} until=until${member:+.$member}
 format=2 most=33554432
 umask 077
 # All commits before the time $complete, and up to the seqno $reached, are in the first $count parts.
@@ -15,10 +15,26 @@ else
     rm -f -- "$state"
 fi
 save() { echo "$label $log $offset $id $complete $reached $count $total $format" >"$state.new" && mv -- "$state.new" "$state"; }
+is_stored() {
+    [ "$1" != stored ] || return 0
+    echo "The store has not taken a file: ${1:-no answer}" >&2
+    return 1
+}
+# Continue after the part with the name $1. The store is ahead if its answer was lost, or the last state of this member.
+skip_to() {
+    words=$(printf '%s\n' "$1" | sed -n -E 's/^([^/ ]+)\.0*([0-9]+)--([1-9][0-9]*)_([1-9][0-9]*)_.*/\1 \2 \3 \4/p')
+    [ -n "$words" ] || return
+    stored_log=${words%% *}
+    [ "$stored_log" = "$log" ] || log=$stored_log id=-
+    # shellcheck disable=SC2086 # the offset, the number and the length
+    set -- ${words#* }
+    offset=$(($1 + $3)) count=$2 total=$((total + $3))
+    save
+}
 # Tell the store that it has all commits before the time $1, and up to the seqno $2.
 mark() {
     text="stream $format $label $1 $2 $log $offset $count $total"
-    echo "$text $(echo "$text" | sha256sum | cut -c 1-64)" | rclone rcat --quiet "$until"
+    is_stored "$(put_mark "$until" "$text $(echo "$text" | sha256sum | cut -c 1-64)")"
 }
 # Print the log after $log, or nothing if $log is the current one. Fail if the index does not have $log.
 following() {
@@ -40,7 +56,9 @@ copy_part() {
     sum=$(tail -c "+$((offset + 1))" -- "$data/$log" | head -c "$1" | tee -- "$state.part" | sha256sum | cut -c 1-64)
     [ "$(stat -c %s -- "$state.part")" = "$1" ] || return
     name=$log.$(printf %012d "$offset")--$((count + 1))_$1_${complete}_${reached}_${position:--1}_$sum
-    rclone rcat --quiet "$parts/$name" <"$state.part" || return
+    answer=$(put_part "$parts/$name" "$state.part")
+    case $answer in "has "*) skip_to "${answer#has }" ;; esac
+    is_stored "$answer" || return
     offset=$((offset + $1)) count=$((count + 1)) total=$((total + $1))
 }
 copy_new() {
@@ -70,6 +88,6 @@ copy_new() {
 }
 while :; do
     copy_new
-    rm -f -- "$state.part"
+    rm -f -- "$state.part" "$state.part.bin"
     sleep "$pause"
 done

@@ -31,11 +31,10 @@ _WAIT = read_script("transfer_wait.sh")
 _FINISH = read_script("finish_transfer.sh")
 
 
-def new_tls_identity(address: str = "", *, days: int = _VALIDITY_DAYS) -> Secret:
+def new_tls_identity(*, days: int = _VALIDITY_DAYS) -> Secret:
     """Generate a key with a self-signed certificate, both in PEM.
 
     Args:
-        address: The address or name of the server, for clients that check it. socat checks the common name.
         days: The time until the certificate expires.
     """
     key = ec.generate_private_key(ec.SECP256R1())
@@ -51,10 +50,6 @@ def new_tls_identity(address: str = "", *, days: int = _VALIDITY_DAYS) -> Secret
         .not_valid_after(now + timedelta(days=days))
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
     )
-    if address:
-        literal = as_address(address)
-        subject = x509.IPAddress(literal) if literal else x509.DNSName(address)
-        builder = builder.add_extension(x509.SubjectAlternativeName([subject]), critical=False)
     certificate = builder.sign(key, hashes.SHA256())
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     return Secret(literal=(private + certificate.public_bytes(Encoding.PEM)).decode())
@@ -62,16 +57,26 @@ def new_tls_identity(address: str = "", *, days: int = _VALIDITY_DAYS) -> Secret
 
 def socat_send(address: str, tls_file: str = TLS_FILE) -> tuple[str, ...]:
     """Return the socat command that sends its standard input to `address`."""
-    family = "ip6" if _is_ipv6(address) else "ip4"
-    options = f"cert={tls_file},cafile={tls_file},verify=1,commonname={COMMON_NAME},pf={family},retry=20,interval=0.5"
-    return ("socat", "-u", "-T", str(_IDLE_SECONDS), "STDIN", f"OPENSSL:{url_host(address)}:{TRANSFER_PORT},{options}")
+    client = f"{tls_client(address, TRANSFER_PORT, tls_file)},retry=20,interval=0.5"
+    return ("socat", "-u", "-T", str(_IDLE_SECONDS), "STDIN", client)
 
 
 def socat_receive(address: str, tls_file: str) -> tuple[str, ...]:
     """Return the socat command that prints what it receives. `address` decides the IP version."""
+    server = f"{tls_server(address, TRANSFER_PORT, tls_file)},accept-timeout={_ACCEPT_SECONDS}"
+    return ("socat", "-u", "-T", str(_IDLE_SECONDS), server, "STDOUT")
+
+
+def tls_client(address: str, port: int, tls_file: str) -> str:
+    """Return the address with which socat connects to a host that has the same key and certificate."""
     family = "ip6" if _is_ipv6(address) else "ip4"
-    options = f"reuseaddr,cert={tls_file},cafile={tls_file},verify=1,pf={family},accept-timeout={_ACCEPT_SECONDS}"
-    return ("socat", "-u", "-T", str(_IDLE_SECONDS), f"OPENSSL-LISTEN:{TRANSFER_PORT},{options}", "STDOUT")
+    return f"OPENSSL:{url_host(address)}:{port},cert={tls_file},cafile={tls_file},verify=1,commonname={COMMON_NAME},pf={family}"
+
+
+def tls_server(address: str, port: int, tls_file: str) -> str:
+    """Return the address with which socat waits for such a client. `address` decides the IP version."""
+    family = "ip6" if _is_ipv6(address) else "ip4"
+    return f"OPENSSL-LISTEN:{port},reuseaddr,cert={tls_file},cafile={tls_file},verify=1,pf={family}"
 
 
 def start_receiver(node: Node, folder: str, unpack: str, *, address: str, identity: Secret) -> None:

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.backups import replay
-from nornir_stack.tasks.galera.backups.binlog_stream import STREAM_BINLOGS
+from nornir_stack.tasks.galera.backups.binlog_stream import RECEIVE_BINLOGS, STORAGE_HOST, STREAM_BINLOGS
 from nornir_stack.tasks.galera.backups.catalog import READ_STORE, parse_manifest, parse_store
 from nornir_stack.tasks.galera.backups.choose_backup import choose_backup, plan_recovery
 from nornir_stack.tasks.galera.backups.encryption import DECRYPT, ENCRYPT, READ_PASSWORD
@@ -75,12 +75,20 @@ class StoredCluster:
                 (data / "index").write_text("".join(f"./{log.name}\n" for log in present))
                 self.stream(data, logs[0].name, name, position)
 
-    def stream(self, data, first, member, position):
-        """Run one pass of the stream."""
+    def write_receiver(self, listen="-"):
+        """Write the script of the storage host, and return its path."""
+        folder = self.home / LABEL / "stream"
+        folder.mkdir(exist_ok=True)
+        write_programs(self.folder / "bin", {"receiver": f"set -- {folder} {listen} db1\n{RECEIVE_BINLOGS}"})
+        return self.folder / "bin/receiver"
+
+    def stream(self, data, first, member, position, receiver=""):
+        """Run one pass of the stream. Without the address of a `receiver`, a pipe leads to its script."""
         write_programs(data / "bin", {"mariadb": f"printf 'wsrep_last_committed\\t{position}\\n'", "sleep": "kill $PPID"})
-        store = f'store={self.home / LABEL}/stream; [ -z "$password" ] || {{ use_crypt "$store"; encrypted=crypt:; }}\n'
-        values = ("", LABEL, first, data, data / "index", data / "state", member)
-        return self.run(READ_PASSWORD + store + STREAM_BINLOGS, *values, programs=data / "bin").returncode
+        if not receiver:
+            write_programs(data / "bin", {"socat": f"IS_CONNECTED=yes exec {self.write_receiver()}"})
+        values = (receiver, LABEL, first, data, data / "index", data / "state", member)
+        return self.run(STORAGE_HOST + STREAM_BINLOGS, *values, programs=data / "bin").returncode
 
     def read_store(self):
         return parse_store(self.run(READ_STORE, self.home).stdout)

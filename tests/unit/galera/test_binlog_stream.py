@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from nornir_stack.errors import RefusedError
 from nornir_stack.reports.survey import Survey
-from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, StreamInputs, receiver_target, stream_stages
+from nornir_stack.tasks.galera.backups.binlog_stream import BinlogStream, receiver_target, stream_stages
 from nornir_stack.tasks.galera.backups.catalog import parse_store
 from nornir_stack.tasks.galera.backups.find_binlogs import list_sources
 from nornir_stack.tasks.galera.backups.point_in_time import Target
@@ -145,10 +145,10 @@ def test_the_order_of_a_new_stream() -> None:
     """The new stream continues the last log in the backup. The streams of other members end after it started."""
     stream = BinlogStream("db3", "store", FULL.label, "/b", ("db1",), to_bucket=False)
     for to_bucket, names in ((True, []), (False, ["receive binary logs"])):
-        stages = stream_stages(replace(stream, to_bucket=to_bucket), StreamInputs(FULL.logs, "192.0.2.9"))
+        stages = stream_stages(replace(stream, to_bucket=to_bucket), FULL.logs[-1])
         assert [stage.name for stage in stages] == [*names, "stream binary logs", "stop other streams"]
         assert "mysql-bin.000014" in str(stages[-2])
-    with_others = stream_stages(replace(stream, other_logs={"db1": "mysql-bin.000002"}), StreamInputs(FULL.logs, "192.0.2.9"))
+    with_others = stream_stages(replace(stream, other_logs={"db1": "mysql-bin.000002"}), FULL.logs[-1])
     assert [stage.name for stage in with_others[1:]] == ["stream binary logs", "streams of other members"]
     assert str(receiver_target("#!/bin/sh\nset -- '/b/my shop/label/stream' 192.0.2.9:4570\n")) == "/b/my shop/label/stream"
     assert receiver_target("") is None
