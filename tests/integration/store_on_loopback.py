@@ -25,6 +25,7 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import site
 from nornir_stack.tasks.galera.backups.bucket import _DELETE, _DOWNLOAD, LIST_BUCKET, RCLONE, UPLOAD
 from nornir_stack.tasks.galera.backups.catalog import parse_store
+from nornir_stack.tasks.galera.backups.encryption import password_lines
 from nornir_stack.tasks.galera.backups.integrity import CHECK_IN_BUCKET, remove_damaged
 from nornir_stack.tasks.galera.comparison.compare import Comparison
 from nornir_stack.tasks.galera.door import GALERA_BACKUP_FOLDER
@@ -418,10 +419,11 @@ def test_a_bucket_keeps_what_a_host_deletes(cloud, bucket):
 
 
 def test_copies_of_galera_in_a_bucket_with_versions(cloud, minio, tmp_path):
+    access = (S3_URL, "us-east-1", "owner", "backups/db.1f")
 
     def run(script, *values):
-        words = ["sh", "-c", RCLONE + script, "sh", S3_URL, "us-east-1", "owner", "backups/db.1f", *map(str, values)]
-        return subprocess.check_output(words, input=f"password\n{S3_KEY}\n", text=True)
+        words = ["sh", "-c", RCLONE + script, "sh", *access, *map(str, values)]
+        return subprocess.check_output(words, input=f"{password_lines('password')}{S3_KEY}\n", text=True)
 
     @chain("versions", hosts=hosts("host1"))
     def protect(run):
@@ -430,12 +432,13 @@ def test_copies_of_galera_in_a_bucket_with_versions(cloud, minio, tmp_path):
     report = cloud.run(protect())
     assert [warning.partition(",")[0] for stage in report.stages for warning in stage.warnings] == [CAN_DELETE]
     cluster = StoredCluster(tmp_path / "local")
-    cluster.renew()
+    shutil.rmtree(cluster.home / LABEL / "stream")
     run(UPLOAD, cluster.home, "", LABEL)
+    cluster.stream_to_bucket(access, "password", S3_KEY, tmp_path / "bin")
     listed = parse_store(run(LIST_BUCKET), is_bucket=True)
     assert [backup.label for backup in listed.backups] == [LABEL]
     assert remove_damaged(listed, run(CHECK_IN_BUCKET, 1 << 20, LABEL)) == listed
-    run(_DOWNLOAD, tmp_path / "got", f"{LABEL}/stream")
+    run(_DOWNLOAD, tmp_path / "got", f"{LABEL}/stream/parts.db1")
     assert list((tmp_path / "got" / LABEL).glob("stream/parts.db1/*"))
     run(_DELETE, LABEL)
     listed = parse_store(run(LIST_BUCKET), is_bucket=True)

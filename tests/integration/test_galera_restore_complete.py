@@ -62,7 +62,8 @@ class Served(Kept, Balanced):
     def damaged(self, script: str) -> Iterator[None]:
         """Run a script in the folder of the newest backup, and undo it afterwards."""
         folder = f"{HOME}/{self.labels()[-1]}"
-        inside(self.lab, STORE, f"cp -a {folder} /root/intact && cd {folder} && {script}")
+        save = "mkdir /root/intact && tar -c --exclude='.incoming.*' . | tar -x -C /root/intact"  # the members keep sending
+        inside(self.lab, STORE, f"cd {folder} && {save} && {script}")
         try:
             yield
         finally:

@@ -14,6 +14,8 @@ from nornir_stack.execution.history import read_events
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.node import transfer_progress
 from nornir_stack.tasks import galera
+from nornir_stack.tasks.galera.settings import BINLOG_PORT
+from nornir_stack.tasks.storage.door import tls_client
 from tests.integration.backup_lab import HOME, STORE, WIPE, Kept
 from tests.integration.cluster_lab import DATADIR, DB, inside, measured
 from tests.integration.life import recovered, refusal, well
@@ -224,4 +226,40 @@ def test_backups_of_the_released_commit(lab: Lab, tmp_path: Path) -> None:
     well(cluster.run(galera.restore(until="latest", storage_host=STORE)))
     assert rows(cluster) == "1,2,3,4"
     well(cluster.run(galera.restore(backup=plain, storage_host=STORE, replace_cluster="t", backup_first=False)))
+    assert rows(cluster) == "1"
+
+
+def test_the_next_backup_repairs_the_released_commit(lab: Lab, tmp_path: Path) -> None:
+    """No host has the password afterwards, and a member cannot replace what it has sent. The old and the new logs restore."""
+    lab.reset(*DB, STORE)
+    cluster = Kept(lab, tmp_path / "inventory", ("db1", "db2"))
+    release = Release(tmp_path / "release")
+    release.run(cluster.folder, "galera.deploy")
+    inside(lab, "db1", f"mariadb -e '{TABLE}'")
+    (cluster.folder / "backups").write_text("opens-every-backup")
+    cluster.write(galera=f"      backup_password: !secret file:{cluster.folder}/backups\n")
+    release.run(cluster.folder, "galera.backup", f"storage_host={STORE}")
+    cluster.insert("1")
+    cluster.wait_for_streams("db2")
+    search = "grep -r -l -s opens-every-backup /etc /usr/local /var/lib/nornir-stack; true"
+    assert inside(lab, "db2", search).split() == ["/etc/nornir-stack/galera-binlogs"]
+    cluster.next_second()
+    before_repair = cluster.next_second()
+    cluster.next_second()
+    cluster.insert("2")
+
+    well(cluster.run(galera.backup(storage_host=STORE)))
+    assert [inside(lab, name, search).strip() for name in (*cluster.names, STORE)] == ["", "", ""]
+    cluster.insert("3")
+    cluster.wait_for_streams()
+    part = inside(lab, STORE, f"ls {HOME}/{cluster.labels()[-1]}/stream/parts").split()[0]
+    receiver = tls_client(cluster.address(STORE), BINLOG_PORT, "/etc/nornir-stack/galera-binlogs")
+    overwrite = f"printf '%-492s %19sx' parts/{part} 1 | socat -t 30 STDIO {receiver},shut-none"
+    assert inside(lab, "db1", overwrite).startswith("has ")
+
+    well(cluster.run(galera.list_backups(storage_host=STORE, max_age="1h")))
+    lab.reset(*cluster.names)
+    well(cluster.run(galera.restore(until="latest", storage_host=STORE)))
+    assert rows(cluster) == "1,2,3"
+    well(cluster.run(galera.restore(until=before_repair, storage_host=STORE, replace_cluster="t", backup_first=False)))
     assert rows(cluster) == "1"

@@ -208,7 +208,11 @@ def test_encrypted_backups(cluster: Site) -> None:
             assert result.checksums == result.tables >= 2
     assert PASSWORD not in report.to_json()
     assert [label.rpartition("-")[2] for label in cluster.labels()] == ["full", "incremental"]
-    files = inside(cluster.lab, STORE, f"cd {HOME} && find . -type f ! -path '*/data/*' ! -name '*.bin' -printf '%f\\n'")
+    files = inside(
+        cluster.lab,
+        STORE,
+        f"cd {HOME} && find . -ignore_readdir_race -type f ! -path '*/data/*' ! -name '*.bin' ! -name '.*' -printf '%f\\n'",
+    )
     assert {name.partition(".")[0] for name in files.split()} == {"manifest", "files", "unpacked", "until", "followed-by"}
     assert inside(cluster.lab, STORE, f"grep -r -l -a my_test_db {HOME} || true") == ""
     (cluster.folder / "other").write_text("another password")

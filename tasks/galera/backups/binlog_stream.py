@@ -15,7 +15,7 @@ from nornir_stack import Node, Result, Run, Secret, Stage, bind, hosts, read_scr
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.backups.bucket import RCLONE, bucket_access, require_password
 from nornir_stack.tasks.galera.backups.catalog import MANIFEST, STREAM, BackupStore, cluster_folder, parse_manifest, read_store
-from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password
+from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, stream_lines
 from nornir_stack.tasks.galera.backups.find_binlogs import next_binlog
 from nornir_stack.tasks.galera.backups.stream_marks import STREAM_FORMAT, Stream
 from nornir_stack.tasks.galera.backups.take_backup import transfer_address
@@ -169,7 +169,7 @@ def stream_to_bucket(task: Task, *, label: str, member: str, logs: Mapping[str, 
     """
     node = Node(task)
     require_password(task.nornir.inventory)
-    access, secrets = bucket_access(node)
+    access, secrets = bucket_access(node, stream=label)
     _start_stream(node, (label, logs[node.name]), TO_BUCKET, access=access, secrets=secrets, is_other=node.name != member)
 
 
@@ -185,7 +185,7 @@ def stream_to_host(
     node = Node(task)
     receiver = tls_client(transfer_address(task.nornir.inventory, storage_host), BINLOG_PORT, _secrets(UNIT))
     # socat finds the key in the same file: text before a PEM block is permitted (RFC 7468, section 2).
-    secrets = Secret(literal=f"{get_password(task.nornir.inventory)}\n{identity.reveal()}")
+    secrets = Secret(literal=stream_lines(get_password(task.nornir.inventory), label) + identity.reveal())
     what = (label, logs[node.name])
     _start_stream(node, what, STORAGE_HOST, access=(receiver,), secrets=secrets, is_other=node.name != member)
 

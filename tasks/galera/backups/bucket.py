@@ -21,7 +21,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
     parse_store,
     separate_foreign,
 )
-from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id
+from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id, password_lines, stream_lines
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.storage.door import DAY_SECONDS, BackupBucket, keep_versions
@@ -164,14 +164,19 @@ def copies_folder(folder: str, bucket: str, password: str) -> str:
     return f"{folder}.{password_id(password, bucket)}" if password else folder
 
 
-def bucket_access(node: Node, *, is_plain: bool = False) -> tuple[tuple[str, ...], Secret]:
-    """Return the first arguments and the standard input of a script that begins with `RCLONE`."""
+def bucket_access(node: Node, *, is_plain: bool = False, stream: str = "") -> tuple[tuple[str, ...], Secret]:
+    """Return the first arguments and the standard input of a script that begins with `RCLONE`.
+
+    Args:
+        stream: The label of a backup. The script gets only the key of the binary logs after it.
+    """
     bucket = get_bucket(node.task.nornir.inventory)
     if bucket is None:
         raise RefusedError(f"{node.name}: galera.backup_bucket is not declared.")
     password = "" if is_plain else get_password(node.task.nornir.inventory)
     place = f"{bucket.name}{copies_folder(cluster_folder(node, '/'), bucket.name, password)}"
-    secrets = Secret(literal=f"{password}\n{bucket.secret_key.reveal()}\n")
+    lines = stream_lines(password, stream) if stream else password_lines(password)
+    secrets = Secret(literal=f"{lines}{bucket.secret_key.reveal()}\n")
     return (bucket.url, bucket.region, bucket.access_key, place), secrets
 
 

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034
+# shellcheck shell=sh disable=SC2034,SC2154
 # The functions that check_backups.sh needs, for the backups in the folder $1 of this host.
 export LC_ALL=C
 cd -- "$1" || exit
@@ -11,5 +11,8 @@ hash_files() (
     find . ! -name '.incoming.*' -type f ! -name '*.bin' -printf '%P\0' | xargs -0 -r sha256sum --
     [ -n "$(find . -name '*.bin' -print -quit)" ] || exit 0
     use_crypt "$PWD"
-    rclone hashsum sha256 --quiet --download crypt:
+    rclone hashsum sha256 --quiet --download --exclude "$stream_parts" crypt:
+    [ -d stream ] || exit 0
+    use_stream_key "$1" "$PWD"
+    rclone hashsum sha256 --quiet --download --include "$stream_parts" crypt:
 )

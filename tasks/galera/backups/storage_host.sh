@@ -11,5 +11,5 @@ put_part() {
         use_crypt "${2%/*}"
         rclone rcat --quiet "crypt:${2##*/}" <"$2" || return
     fi
-    send "$1$suffix" "$(stat -c %s -- "$2$suffix")" <"$2$suffix"
+    length=$(stat -c %s -- "$2$suffix") && send "$1$suffix" "$length" <"$2$suffix"
 }

@@ -11,10 +11,10 @@ from types import SimpleNamespace
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.backups import replay
-from nornir_stack.tasks.galera.backups.binlog_stream import RECEIVE_BINLOGS, STORAGE_HOST, STREAM_BINLOGS
+from nornir_stack.tasks.galera.backups.binlog_stream import RECEIVE_BINLOGS, STORAGE_HOST, STREAM_BINLOGS, TO_BUCKET
 from nornir_stack.tasks.galera.backups.catalog import READ_STORE, parse_manifest, parse_store
 from nornir_stack.tasks.galera.backups.choose_backup import choose_backup, plan_recovery
-from nornir_stack.tasks.galera.backups.encryption import DECRYPT, ENCRYPT, READ_PASSWORD
+from nornir_stack.tasks.galera.backups.encryption import DECRYPT, ENCRYPT, READ_PASSWORD, password_lines, stream_lines
 from nornir_stack.tasks.galera.backups.fetch import SEND_FILES, list_paths
 from nornir_stack.tasks.galera.backups.integrity import CHECK_ON_HOST, remove_damaged
 from nornir_stack.tasks.galera.backups.point_in_time import parse_target
@@ -51,11 +51,20 @@ class StoredCluster:
         shutil.copytree(OLD_STORE / LABEL, self.home / LABEL)
         write_programs(folder / "bin", _PROGRAMS)
 
-    def run(self, script, *values, programs=""):
+    def run(self, script, *values, programs="", lines=""):
         path = f"{programs or self.folder / 'bin'}:{os.environ['PATH']}:/usr/sbin"
         words = ["sh", "-c", script, "sh", *map(str, values)]
         environment = {"PATH": path, "HOME": str(self.folder)}
-        return subprocess.run(words, input=f"{self.password}\n", env=environment, capture_output=True, text=True, check=False)
+        lines = lines or password_lines(self.password)
+        return subprocess.run(words, input=lines, env=environment, capture_output=True, text=True, check=False)
+
+    def encrypt_as_release_0_1(self):
+        """Its members encrypted their parts with the password itself."""
+        backup = self.home / LABEL
+        manifest = backup / "manifest.json"
+        manifest.write_text(manifest.read_text().replace('"password_id": ""', f'"password_id": "{self.password}"'))
+        self.run(READ_PASSWORD + ENCRYPT, backup).check_returncode()
+        self.run(f'{READ_PASSWORD}use_crypt "$1"; rclone move --exclude "*.bin" "$1" crypt:', backup / "stream/parts")
 
     def renew(self):
         """Store the same data as this release does. Both members copy their logs in several passes."""
@@ -88,7 +97,19 @@ class StoredCluster:
         if not receiver:
             write_programs(data / "bin", {"socat": f"IS_CONNECTED=yes exec {self.write_receiver()}"})
         values = (receiver, LABEL, first, data, data / "index", data / "state", member)
-        return self.run(STORAGE_HOST + STREAM_BINLOGS, *values, programs=data / "bin").returncode
+        lines = stream_lines(self.password, LABEL)
+        return self.run(STORAGE_HOST + STREAM_BINLOGS, *values, programs=data / "bin", lines=lines).returncode
+
+    def stream_to_bucket(self, access, password, secret_key, programs):
+        """Let both members copy all their logs in one pass."""
+        write_programs(programs, {"mariadb": f"printf 'wsrep_last_committed\\t{LAST_POSITION}\\n'", "sleep": "kill $PPID"})
+        lines = f"{stream_lines(password, LABEL)}{secret_key}\n"
+        for member, name in (("db1", "db1"), ("db2", "")):
+            data = SAMPLES / "members" / member
+            logs = sorted(log.name for log in data.iterdir())
+            (self.folder / "index").write_text("".join(f"./{log}\n" for log in logs))
+            values = (*access, LABEL, logs[0], data, self.folder / "index", self.folder / member, name)
+            self.run(TO_BUCKET + STREAM_BINLOGS, *values, programs=programs, lines=lines)
 
     def read_store(self):
         return parse_store(self.run(READ_STORE, self.home).stdout)

@@ -11,7 +11,7 @@ from nornir_stack import Secret, bind, hosts
 from nornir_stack.tasks.galera.backup import backup, backup_before_change
 from nornir_stack.tasks.galera.backups.backup_plan import choose_source
 from nornir_stack.tasks.galera.backups.bucket import delete_copies, upload_backups
-from nornir_stack.tasks.galera.backups.encryption import password_id
+from nornir_stack.tasks.galera.backups.encryption import password_id, stream_key
 from nornir_stack.tasks.galera.backups.observe import has_site_backup
 from nornir_stack.tasks.galera.backups.take_backup import install_tools, take_backup
 from nornir_stack.tasks.galera.backups.verify_and_delete import delete_backups
@@ -298,6 +298,19 @@ def test_the_old_stream_never_has_the_new_key(cluster: Cluster) -> None:
     changes = [change for change in cluster.site.changes if change.startswith("db3: ") and "galera-binlogs" in change]
     assert changes[0] == "db3: systemctl stop galera-binlogs"
     assert "/etc/nornir-stack/galera-binlogs" in changes[1]
+
+
+@pytest.mark.parametrize("settings", [{}, {"backup_bucket": BUCKET}], ids=["storage host", "bucket"])
+def test_no_host_keeps_the_password(scripted: Script, settings: dict[str, Any]) -> None:
+    """The members get the key of the new stream instead."""
+    cluster = Cluster(scripted, backup_password=PASSWORD, **settings)
+    assert cluster.site.run(backup(storage_host="store")).exit_code == 0
+    for name in (*cluster.members, "store"):
+        assert not any(PASSWORD.reveal() in text for text in cluster.site[name].files.values())
+    for name in cluster.members:
+        assert (
+            cluster.site[name].files["/etc/nornir-stack/galera-binlogs"].startswith(f"{stream_key(PASSWORD.reveal(), NEW)}\n\n")
+        )
 
 
 def test_the_receiver_of_another_cluster_is_not_replaced(cluster: Cluster) -> None:

@@ -11,8 +11,9 @@ import pytest
 
 from nornir_stack.tasks.galera.backups.bucket import _DOWNLOAD, LIST_BUCKET, RCLONE, UPLOAD
 from nornir_stack.tasks.galera.backups.catalog import parse_store
+from nornir_stack.tasks.galera.backups.encryption import password_lines
 from nornir_stack.tasks.galera.backups.integrity import CHECK_IN_BUCKET, remove_damaged
-from tests.unit.galera.stored_cluster import LABEL, LAST_POSITION, StoredCluster, write_programs
+from tests.unit.galera.stored_cluster import LABEL, LAST_POSITION, OLD_STORE, SAMPLES, StoredCluster, write_programs
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -30,18 +31,35 @@ def run(tmp_path: Path):
     def run_script(password: str, script: str, *values: object) -> str:
         words = ["sh", "-c", RCLONE + script, "sh", "http://s3", "r", "key", "backups/shop", *map(str, values)]
         env = {**os.environ, "PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
-        return subprocess.check_output(words, input=f"{password}\nsecret\n", env=env, text=True)
+        return subprocess.check_output(words, input=f"{password_lines(password)}secret\n", env=env, text=True)
 
     return run_script
+
+
+def fill_bucket(folder: Path, run, password: str) -> None:
+    """Upload a backup. Then both members copy their logs after it, with the key of this stream."""
+    cluster = StoredCluster(folder / "local")
+    shutil.rmtree(cluster.home / LABEL / "stream")
+    run(password, UPLOAD, cluster.home, "", LABEL)
+    cluster.stream_to_bucket(("http://s3", "r", "key", "backups/shop"), password, "secret", folder / "bin")
+
+
+def test_the_bucket_of_release_0_1(tmp_path: Path, run) -> None:
+    """Its members encrypted marks and parts with the password itself."""
+    run("pass word", UPLOAD, OLD_STORE, "", LABEL)
+    bucket = parse_store(run("pass word", LIST_BUCKET), is_bucket=True)
+    assert [(stream.time > 0, stream.problem) for stream in bucket.streams] == [(True, "")]
+    assert remove_damaged(bucket, run("pass word", CHECK_IN_BUCKET, 1 << 20, LABEL)) == bucket
+    run("pass word", _DOWNLOAD, tmp_path / "got", f"{LABEL}/data*", f"{LABEL}/stream/parts")
+    for path in (*OLD_STORE.glob("*/stream/parts/*"), *OLD_STORE.glob("*/data/*"), OLD_STORE / LABEL / "data.tar.zst"):
+        assert (tmp_path / "got" / path.relative_to(OLD_STORE)).read_bytes() == path.read_bytes()
 
 
 @pytest.mark.parametrize("password", ["", "pass word"])
 def test_damage_in_the_bucket(tmp_path: Path, run, password: str) -> None:
     """A file that cannot be decrypted is named like any other damage, and the others can still be downloaded."""
     assert parse_store(run(password, LIST_BUCKET), is_bucket=True).backups == ()
-    cluster = StoredCluster(tmp_path / "local")
-    cluster.renew()
-    run(password, UPLOAD, cluster.home, "", LABEL)
+    fill_bucket(tmp_path, run, password)
     bucket = parse_store(run(password, LIST_BUCKET), is_bucket=True)
     assert (len(bucket.backups), [stream.position for stream in bucket.streams]) == (1, [LAST_POSITION] * 2)
     assert remove_damaged(bucket, run(password, CHECK_IN_BUCKET, 1 << 20, LABEL)) == bucket
@@ -52,16 +70,15 @@ def test_damage_in_the_bucket(tmp_path: Path, run, password: str) -> None:
     checked = remove_damaged(bucket, run(password, CHECK_IN_BUCKET, 1 << 20, LABEL))
     assert [stream.problem for stream in checked.streams] == [f"part 1 in {LABEL}/stream/parts is missing or damaged", ""]
     assert list(parse_store(run(password, LIST_BUCKET), is_bucket=True).damaged) == [LABEL]
-    run(password, _DOWNLOAD, tmp_path / "got", f"{LABEL}/stream")
-    assert len(list((tmp_path / "got" / LABEL).glob("stream/parts.db1/*"))) == 3
+    run(password, _DOWNLOAD, tmp_path / "got", f"{LABEL}/stream/parts", f"{LABEL}/stream/parts.db1")
+    (part,) = (tmp_path / "got" / LABEL).glob("stream/parts.db1/*")
+    assert part.read_bytes() == (SAMPLES / "members/db1/mysql-bin.000003").read_bytes()
 
 
 @pytest.mark.parametrize("password", ["", "pass word"])
 def test_the_empty_folders_of_a_deleted_backup_are_not_damage(tmp_path, run, password):
     """SeaweedFS lists them for some time. A backup that has lost all files but one part is still damaged."""
-    cluster = StoredCluster(tmp_path / "local")
-    cluster.renew()
-    run(password, UPLOAD, cluster.home, "", LABEL)
+    fill_bucket(tmp_path, run, password)
     copy = tmp_path / "backups/shop" / LABEL
     part = min(copy.glob("stream/parts/*"))
     for path in [path for path in copy.rglob("*") if path.is_file() and path != part]:

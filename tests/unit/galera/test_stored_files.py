@@ -10,6 +10,7 @@ import shutil
 import pytest
 
 from nornir_stack import RefusedError, Survey
+from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, stream_lines
 from nornir_stack.tasks.galera.backups.restore_markers import parse_marker
 from nornir_stack.tasks.galera.list_backups import damage_problems
 from nornir_stack.text import format_utc
@@ -122,6 +123,23 @@ def test_the_store_of_release_0_1(tmp_path, monkeypatch, until, rows):
     cluster = StoredCluster(tmp_path)
     answer, progress = cluster.restore(monkeypatch, until)
     assert (answer, progress.warnings, problems_of(cluster)) == (rows, (), [])
+
+
+def test_the_encrypted_store_of_release_0_1(tmp_path, monkeypatch):
+    cluster = StoredCluster(tmp_path, "pass word")
+    cluster.encrypt_as_release_0_1()
+    assert {path.suffix for path in (cluster.home / LABEL).glob("stream/parts/*")} == {".bin"}
+    assert (cluster.restore(monkeypatch, "latest")[0], problems_of(cluster)) == ("20", [])
+
+
+@pytest.mark.parametrize(("label", "opened"), [(LABEL, {"stream"}), ("20270107T000000Z-full", set())])
+def test_what_the_key_of_a_member_opens(renewed, tmp_path, label, opened):
+    """Only the logs that the members write with it: no backup, and after the next backup not these logs either."""
+    cluster = copy_of(renewed, tmp_path, "pass word")
+    script = f'{READ_PASSWORD}use_crypt "$1"; rclone copy --retries 1 crypt: "$2"'
+    cluster.run(script, cluster.home / LABEL, tmp_path / "got", lines=stream_lines("pass word", label))
+    files = [path for path in (tmp_path / "got").rglob("*") if path.is_file() and path.stat().st_size]
+    assert {path.relative_to(tmp_path / "got").parts[0] for path in files} == opened
 
 
 def test_a_part_that_the_stream_before_has_left(tmp_path, monkeypatch):
