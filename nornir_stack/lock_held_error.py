@@ -17,3 +17,11 @@ class LockedError(NornirStackError):
         super().__init__(f"{where} is locked by {holder}.{advice if host else ''}")
         self.where = where
         self.holder = holder
+
+
+class LockLostError(LockedError):
+    """A run was away for so long that its locks have expired. What it has read may no longer be true."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__("A host", "another run")
+        self.args = (f"This run has lost its locks, and changes nothing more. {reason}. Run the command again.",)

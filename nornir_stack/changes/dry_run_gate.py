@@ -54,6 +54,7 @@ class ChangeGate:
         self._host = task.host.name
         state = task.nornir.data if isinstance(task.nornir.data, RunState) else None
         self._answers = state.answers if state else None
+        self._check_locks = state.check_locks if state else lambda: None
         # The changes of a dry subtask of a real run are only a preview.
         self._consent = state.consent if state and state.dry_run == self.dry_run else None
 
@@ -202,6 +203,7 @@ class ChangeGate:
         if self._consent:
             self._consent(self._host, change, self._deadline)
         if not self.dry_run:
+            self._check_locks()
             self._deadline.lock()
             connect()
             while self._log.before_change:
@@ -248,6 +250,7 @@ class ChangeGate:
             send: Returns the change that the host has begun, or None.
         """
         self._deadline.check(assumed.description)
+        self._check_locks()
         self._deadline.lock()
         self._log.changes.append(assumed)
         change: Change | None = assumed

@@ -66,9 +66,10 @@ class RunState(GlobalState):
         turns: The order in which the hosts of the current batch stop services. None if any order is safe.
         answers: What earlier steps have read. None outside of a chain.
         consent: Called with the host before each change of the run. It raises if the operator does not allow the change.
+        check_locks: Called before each real change. It raises if the run has lost its locks.
     """
 
-    __slots__ = ("aborted", "answers", "consent", "overlays", "planned", "run", "stop", "task_timeout", "turns")
+    __slots__ = ("aborted", "answers", "check_locks", "consent", "overlays", "planned", "run", "stop", "task_timeout", "turns")
 
     def __init__(self, *, dry_run: bool = False, run: str = "", task_timeout: float | None = None) -> None:
         super().__init__(dry_run=dry_run)
@@ -81,12 +82,13 @@ class RunState(GlobalState):
         self.turns: Turns | None = None
         self.answers: Answers | None = None
         self.consent: Callable[[str, Change, Deadline], None] | None = None
+        self.check_locks: Callable[[], None] = lambda: None
 
     def branch(self) -> RunState:
         """Return the state for a survey or a background stage of this run. It is not a dry run."""
         other = RunState(run=self.run, task_timeout=self.task_timeout)
         other.stop, other.aborted, other.answers = self.stop, self.aborted, self.answers
-        other.consent = self.consent
+        other.consent, other.check_locks = self.consent, self.check_locks
         return other
 
 

@@ -19,7 +19,7 @@ from nornir_stack.commands import command
 from nornir_stack.connections.jump_hosts import Jump, find_jump_hosts, jump_hosts_of, learned_keys_file
 from nornir_stack.connections.passwords import hide_passwords
 from nornir_stack.errors import ConnectError, NornirStackError, TimedOutError, UsageError
-from nornir_stack.lock_held_error import LockedError
+from nornir_stack.lock_held_error import LockedError, LockLostError
 from nornir_stack.selection.selectors import has_shell
 lazy from nornir_stack.connections.shell.connection import ShellConnection
 
@@ -115,7 +115,7 @@ def _connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], l
             plugin.connection.lock(*lock)
     except BaseException as error:  # also on Ctrl-C: nothing else can close the connection
         plugin.close()
-        if isinstance(error, LockedError):
+        if isinstance(error, LockedError) and not isinstance(error, LockLostError):
             raise LockedError(error.where, error.holder, host=host.name) from None
         raise
     host.connections[name] = plugin

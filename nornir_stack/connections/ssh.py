@@ -29,7 +29,7 @@ lazy from nornir_stack.connections.jump_hosts import Jump
 CONNECT_SECONDS = 10.0
 _SILENT_SECONDS = 0.5  # a host that is up accepts a TCP connection sooner, also from another continent
 _CHANNEL_SECONDS = 30.0  # PAM may start a systemd for the user first
-_KEEPALIVE_SECONDS, _KEEPALIVE_COUNT = 5.0, 3  # to notice a connection that hangs
+_KEEPALIVE_SECONDS, _KEEPALIVE_COUNT = 5.0, 3  # to notice a connection that hangs, and to keep the host's lock
 _USER_CONFIG = Path("~/.ssh/config")
 
 # asyncssh loads the user's keys twice for each host, and OpenSSL 3 takes 0.3 s to validate an RSA key. OpenSSH does not validate it.

@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from nornir.core import Nornir
 
@@ -14,6 +15,7 @@ from nornir_stack.errors import CancelledError, UsageError
 from nornir_stack.execution.group_locks import GroupLocks
 from nornir_stack.execution.host_runner import HostRunner
 from nornir_stack.execution.local_or_worker import placement_of
+from nornir_stack.execution.lock_fence import LockFence
 from nornir_stack.execution.processors import isolate_errors
 from nornir_stack.lock_held_error import LockedError
 from nornir_stack.results.events import Emitter
@@ -69,10 +71,12 @@ class RunContext:
     answer: str = ""
     is_outage: bool = False
     down: tuple[str, ...] = ()
+    fence: LockFence = field(default_factory=LockFence)
     group_locks: GroupLocks = field(init=False)
 
     def __post_init__(self) -> None:
         self.group_locks = GroupLocks(self.nr.inventory, self.owner, self.lock_timeout, self._try_locks)
+        self.state.check_locks = partial(self.fence.check, self.nr.config)
         self.processors = isolate_errors(self.nr.processors, self.emit.warnings.append)
         self.placement = placement_of(self.nr)
         self.stages_with_turns: set[str] = set()  # a host of an earlier batch may still recover from its turn
@@ -147,7 +151,7 @@ class RunContext:
             answers = self.runner.map(asked, lambda host: self.placement.lock(host, self.nr.config, self.owner))
             todo = [name for name in asked if answers.get(name) != ""]
             if not todo and asked == wanted:
-                self.locked_hosts.update(wanted)
+                self._note_locked(wanted)
                 return
             if not todo:
                 asked = wanted
@@ -175,7 +179,11 @@ class RunContext:
                 self.lock_attempts[name] = None
                 if holder := self.placement.lock(self.nr.inventory.hosts[name], self.nr.config, self.owner):
                     raise LockedError(name, holder, host=name)
-                self.locked_hosts.add(name)
+                self._note_locked([name])
+
+    def _note_locked(self, names: Sequence[str]) -> None:
+        self.locked_hosts.update(names)
+        self.fence.add(self.nr.inventory.hosts[name] for name in names)
 
     def lock_for_turns(self, batch: Sequence[str]) -> None:
         """Lock all that counts on these hosts. Under `nr.run`, their site and their clusters have no lock until now."""
@@ -200,6 +208,7 @@ class RunContext:
             self._unlock_hosts(self.lock_attempts)
         finally:
             self.group_locks.release()
+            self.fence.close()
 
     def _unlock_hosts(self, names: Iterable[str]) -> None:
         self.runner.map(names, lambda host: self.placement.unlock(host, self.nr.config, self.owner))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -18,6 +19,7 @@ from nornir_stack.connections.libvirt import _ssh_program, jump_config
 from nornir_stack.errors import ConnectError, ConnectReason, TimedOutError
 from nornir_stack.execution.chain_parts import Stage, bind
 from nornir_stack.inventory import load
+from nornir_stack.lab.host_system import wait_for
 from nornir_stack.secret import Secret
 from nornir_stack.selection.selectors import all_hosts
 from nornir_stack.tasks.system.facts import facts
@@ -78,6 +80,33 @@ def test_sudo(lab: Lab, user: str, extras: dict[str, Any]) -> None:
     assert told.stdout == ""
 
 
+@pytest.mark.parametrize(("user", "sudo"), [("root", False), ("ops", True), ("pty", True), ("ops", False)])
+def test_the_lock_of_a_silent_client_expires(lab: Lab, monkeypatch: pytest.MonkeyPatch, user: str, *, sudo: bool) -> None:
+    """The host finds the sshd of each kind of login. The first client sends keepalive messages, and the second one none."""
+    monkeypatch.setattr("nornir_stack.connections.shell.locks.EXPIRY_SECONDS", 3.6)
+    monkeypatch.setattr("nornir_stack.connections.ssh._KEEPALIVE_COUNT", 60)
+    nr = nornir(lab, {"any": ["door"]})
+    host = nr.inventory.hosts["door"]
+    host.username = user
+    host.connection_options["ssh"].extras = {**(host.connection_options["ssh"].extras or {}), "sudo": sudo}
+    monkeypatch.setattr("nornir_stack.connections.ssh._KEEPALIVE_SECONDS", 0.3)
+    living = get_shell(host, nr.config)
+    living.lock("/run/lock/expiry", f"{user} {sudo}")
+    time.sleep(8)
+    assert living.alive
+    living.unlock("/run/lock/expiry")
+    host.close_connections()
+
+    monkeypatch.setattr("nornir_stack.connections.ssh._KEEPALIVE_SECONDS", 0)
+    silent = get_shell(host, nr.config)
+    silent.lock("/run/lock/expiry", f"{user} {sudo}")
+    wait_for(lambda: not silent.alive, 60, "the end of the silent connection")
+    get_shell(host, nr.config).lock("/run/lock/expiry", "bob")
+    get_shell(host, nr.config).unlock("/run/lock/expiry")
+    host.close_connections()
+    lab.enter("door", "sh", "-c", "rm -rf /run/lock/expiry* /tmp/expiry-*")
+
+
 @pytest.mark.parametrize("forwarding", ["no", "yes"])
 def test_sockets_of_a_host_are_opened_as_root(lab: Lab, forwarding: str) -> None:
     """Any login can open the sockets of databases and HAProxy, even if sshd forbids forwarding.
@@ -125,7 +154,7 @@ def test_a_command_has_no_terminal_to_ask_at(lab: Lab, user: str) -> None:
     for stdin in (None, "few"):
         with pytest.raises(TimedOutError, match="The command was ended"):
             shell.run(sh("sleep 60 & sleep 61", stdin=stdin), timeout=0.5)
-    assert shell.run(sh("pgrep -x sleep"), timeout=30).out == b""
+    assert shell.run(sh("pgrep -x -f 'sleep 6[01]'"), timeout=30).out == b""
     nr.close_connections()
 
 

@@ -240,7 +240,7 @@ def test_a_busy_dpkg_is_waited_for(sleeper: Nornir) -> None:
     waiting = threading.Thread(target=lambda: found.append(run(nr, packages, present=["socat"])))
     waiting.start()
     other = nornir_beside(nr)
-    on_node(other, "until pgrep -x sleep >/dev/null; do sleep 0.1; done")
+    on_node(other, "until pgrep -x -f 'sleep 1' >/dev/null; do sleep 0.1; done")
     assert waiting.is_alive()
     on_node(other, "echo on >/root/hold-up; rm -f /root/hold-up")
     waiting.join(60)

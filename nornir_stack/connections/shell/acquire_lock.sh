@@ -3,6 +3,8 @@
 # Lock the file $1 on file descriptor 9 of this shell, and write the owner $2 into it.
 # $3: the folder of the file, if it has to be private to this user. In /tmp, another user could put a link at the path.
 # If another owner has the lock, print its name and end with exit code 75 (EX_TEMPFAIL of sysexits.h).
+# End with exit code 76 if the lock of this owner has expired, and another run has had it since.
+# $4: the text of watch_client.sh. $5 and $6 are its last arguments.
 _code=0
 [ -z "$3" ] || _own_folder "$3" || _code=1
 # Every user can create files in /run/lock, and could hold such a lock forever.
@@ -16,6 +18,12 @@ while [ "$_code" = 0 ]; do
     if flock -n 9; then
         # If another run broke the lock by name, the path is another file now. Try again.
         [ /proc/$$/fd/9 -ef "$1" ] || continue
+        for _note in "$1".expired.*; do
+            if [ -f "$_note" ] && [ -O "$_note" ] && ! [ -L "$_note" ] && [ "$(cat "$_note")" = "$2" ]; then
+                if [ "$(cat "$1")" = "$2" ]; then rm -f -- "$_note"; else _code=76; fi
+            fi
+        done
+        [ "$_code" = 0 ] || break
         printf '%s\n' "$2" >"$1"
         break
     fi
@@ -31,4 +39,14 @@ while [ "$_code" = 0 ]; do
     fi
 done
 [ "$_code" = 0 ] || exec 9>&-
+if [ "$_code" = 0 ] && [ "$_watched" != $$ ]; then
+    _watched=$$
+    # Neither a child of this shell nor in its session: end_command.sh would take it for the command.
+    # shellcheck disable=SC2086,SC2154  # several words, from prelude.sh
+    (
+        exec >/dev/null 2>&1 9>&-
+        trap - $_signals
+        printf '%s\n' "$4" | setsid sh -s $$ "$5" "$6" &
+    )
+fi
 (exit "$_code")

@@ -2,17 +2,23 @@
 
 The lock is a flock on a file descriptor of the persistent shell. The file's only line names the owner. Commands inherit the
 descriptor. If this machine crashes, a command that still runs therefore keeps the lock, and nothing has to be cleaned up later.
+
+After a power cut of this machine, sshd would keep the shell for hours. So the host ends a connection that has the lock and is
+silent. The heartbeat is the keepalive message of SSH.
 """
 
 from collections.abc import Callable
 
 from nornir_stack.commands import read_script
 from nornir_stack.errors import ConnectError, UsageError
-from nornir_stack.lock_held_error import LockedError
+from nornir_stack.lock_held_error import LockedError, LockLostError
 from nornir_stack.paths import ROLLBACK_FOLDER
 lazy from nornir_stack.connections.shell.protocol import Reply
 
-_LOCKED = 75  # the exit code of acquire_lock.sh if another owner has the lock
+EXPIRY_SECONDS = 180.0  # of silence, until a host ends the connection that has its lock
+_WATCH_PAUSES = 36  # so the host looks every five seconds
+_LOCKED, _EXPIRED = 75, 76  # exit codes of acquire_lock.sh
+_WATCH = read_script("watch_client.sh")
 _ACQUIRE = read_script("acquire_lock.sh")
 _RELEASE = read_script("release_lock.sh")
 _BREAK = read_script("break_lock.sh")
@@ -71,7 +77,10 @@ class HostLock:
 
     def _acquire(self, path: str, owner: str) -> None:
         file = self._file(path)
-        reply = self._run(_ACQUIRE, file, owner, self._folder(path))
+        pause = f"{EXPIRY_SECONDS / _WATCH_PAUSES:g}"
+        reply = self._run(_ACQUIRE, file, owner, self._folder(path), _WATCH, pause, str(_WATCH_PAUSES))
+        if reply.exit_code == _EXPIRED:
+            raise LockLostError(f"{self._name} heard nothing of it for {EXPIRY_SECONDS:g} s, and then another run had the lock")
         holder = reply.out.decode("utf-8", "replace").strip()
         if reply.exit_code == _LOCKED and holder != owner:
             raise LockedError(f"{self._name}:{path}", holder or "an unknown run")
