@@ -107,7 +107,7 @@ def observe_tls(task: Task) -> Result[TlsState]:
     node = Node(task)
     galera = with_library_tls(node, get_member_settings(node)[0])
     member = read_last_member(node)
-    options = _provider_options(node) if member.wsrep is not None else ""
+    options = read_provider_options(node) if member.wsrep is not None else ""
     server_options = {name.lower().replace("-", "_"): str(value).lower() for name, value in galera.server_options.items()}
     own_option = galera.vendor.encryption_option
     found = TlsState(
@@ -119,7 +119,7 @@ def observe_tls(task: Task) -> Result[TlsState]:
         no_answer=unresponsive_message(node.name, member) if member.unresponsive else "",
         encrypts_by_itself="" if server_options.get(own_option) in {"off", "0", "false"} else own_option,
         encrypted=is_encrypted(options) if options else None,
-        dynamic=bool(re.search(r"socket\.dynamic = (yes|true|1|on)\b", options, re.IGNORECASE)),
+        dynamic=is_dynamic(options),
     )
     if galera.tls and found.managed:
         return node.result(replace(found, renewal=authority_for_renewal(node)))
@@ -129,7 +129,8 @@ def observe_tls(task: Task) -> Result[TlsState]:
     return node.result(parse_certificate(node.read(sh(READ_CERTIFICATE, *files, label="read the certificate")).stdout, found))
 
 
-def _provider_options(node: Node) -> str:
+def read_provider_options(node: Node) -> str:
+    """Return `wsrep_provider_options` of the running server, or '' if it has stopped."""
     try:
         return MySqlClient(node).pairs(_OPTIONS).get("wsrep_provider_options", "")
     except DatabaseError:
@@ -147,6 +148,11 @@ def is_encrypted(options: str) -> bool:
         "false",
         "0",
     }
+
+
+def is_dynamic(options: str) -> bool:
+    """Return whether `wsrep_provider_options` accept members with and without TLS."""
+    return bool(re.search(r"socket\.dynamic = (yes|true|1|on)\b", options, re.IGNORECASE))
 
 
 def parse_certificate(text: str, found: TlsState) -> TlsState:

@@ -18,6 +18,7 @@ from nornir_stack.tasks.galera.planning.upgrade_blockers import parse_version
 from nornir_stack.tasks.galera.settings import PARSEC_RELEASE
 from nornir_stack.tasks.galera.setup.accounts import account_differences, sync_accounts
 from nornir_stack.tasks.galera.setup.certificates import certificates
+from nornir_stack.tasks.galera.setup.clear_text import require_encryption
 from nornir_stack.tasks.galera.setup.install import (
     check_secrets,
     enable_service,
@@ -48,7 +49,8 @@ def deploy(run: Run, *, lost: Sequence[str] = ()) -> None:
 
     The members of the role `db` are installed and configured. One is bootstrapped, and the others join. A running
     cluster is never bootstrapped again, and existing data is never overwritten. If a member does not answer, the run stops.
-    A member that is the whole cluster bootstraps at each start, until the inventory has a second one.
+    A member that is the whole cluster bootstraps at each start, until the inventory has a second one. If members replicate without
+    TLS, the run fails at its end, unless the inventory has `galera.tls: false`.
 
     Args:
         lost: Members that are lost. The cluster starts without them. The run stops if one of them is alive.
@@ -58,6 +60,7 @@ def deploy(run: Run, *, lost: Sequence[str] = ()) -> None:
     members = run.read(observe_maintenance, members_except(lost), name="result", allow_missing=True)
     require_result(run, members)
     run.explain(restart_advice(members))
+    require_encryption(run, [name for name, state in members.items() if state.member.in_service])
     states = Survey({name: state.member for name, state in members.items()}, members.missing, members.hosts)
     run.conclude(describe_cluster(states, lost))
 

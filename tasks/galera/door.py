@@ -29,6 +29,7 @@ lazy from nornir_stack.tasks.galera.setup.certificates import (
     is_managed as has_library_certificates,
     write_certificates as write_galera_certificates,
 )
+lazy from nornir_stack.tasks.galera.setup.clear_text import require_encryption as require_galera_encryption
 lazy from nornir_stack.tasks.galera.setup.install import (
     install_packages as install_galera_packages,
     write_config as write_galera_config,

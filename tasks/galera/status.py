@@ -35,6 +35,7 @@ from nornir_stack.tasks.galera.planning.health import describe_state
 from nornir_stack.tasks.galera.planning.member import Member
 from nornir_stack.tasks.galera.planning.stalls import eviction_blockers, list_expelled_members, stalled_members
 from nornir_stack.tasks.galera.setup.accounts import find_blocked_logins
+from nornir_stack.tasks.galera.setup.clear_text import clear_text_problems
 from nornir_stack.tasks.loadbalancer.door import LOADBALANCER, backend_status, virtual_ip_status
 from nornir_stack.tasks.system.door import write_textfile
 
@@ -60,7 +61,7 @@ def status(
     The run commits a row to a table of the library, through the virtual IP. A dry run only logs in there, and asks each member
     whether it applies writes. Both take no lock, so they work during other runs. Exit code 3 means warnings: the newest backup is
     only on its member, binary logs are no longer copied, the time for an IST is short, a declared user cannot log in or has two
-    passwords, or the last `galera.compare_members` found a difference.
+    passwords, members replicate without TLS, or the last `galera.compare_members` found a difference.
 
     Args:
         lost: Members that are lost.
@@ -101,6 +102,7 @@ def status(
         run.refuse(remarks.missing_problems())
         for sentences in remarks.values():
             run.warn(sentences)
+    run.warn(clear_text_problems(run, view.available))
     health = describe_health(members, thresholds)
     run.explain(health)
     ist_window, is_too_short = _ist_window(members)

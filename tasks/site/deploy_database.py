@@ -12,6 +12,7 @@ from nornir_stack.tasks.galera.door import (
     form_galera_cluster,
     prepare_members,
     read_listeners,
+    require_galera_encryption,
     summarize_member,
 )
 from nornir_stack.tasks.loadbalancer.door import (
@@ -38,6 +39,8 @@ def deploy_database(run: Run, *, lost: Sequence[str] = ()) -> None:
     run.include(deploy_web())
     # One host at a time. Two clients of a round robin take each other's turns, so neither would see all members.
     run.stage("summary", [show_summary], DB | LOADBALANCER | WEB, serial=1)
+    if not run.dry_run:  # in a dry run the members may not exist
+        require_galera_encryption(run, [name for name in DB.resolve(run.inventory) if name not in lost])
     run.conclude(describe_listeners(run.inventory))
 
 

@@ -58,7 +58,7 @@ REPLICA = """
 cd /tmp && systemd-run --quiet --unit=replica mariadb-binlog --skip-ssl -h db1 -u repl -prepl --read-from-remote-server \\
     --stop-never --raw --result-file=/tmp/copy- mariadb-bin.000001
 """
-SETTINGS = "# groups.yaml\ndb: {data: {galera: {datadir: /var/lib/mysql, cluster_name: MariaDB Galera Cluster}}}"
+SETTINGS = "# groups.yaml\ndb: {data: {galera: {datadir: /var/lib/mysql, cluster_name: MariaDB Galera Cluster, tls: false}}}"
 LATER = "/etc/mysql/mariadb.conf.d/zzzz-mine.cnf"
 
 
@@ -137,7 +137,7 @@ def test_adopted_and_rolled(cluster: ByHand) -> None:
     """The proposal describes the running servers. After it is accepted, a rolling restart changes no value."""
     values = "SELECT @@log_bin_basename, @@skip_name_resolve, @@max_connections, @@innodb_buffer_pool_size, @@bind_address"
     before, trees, started = cluster.rows(values), cluster.tree("/etc"), cluster.started()
-    cluster.write()
+    cluster.write(galera="      tls: false\n")
     (proposal,) = well(cluster.run(adopt())).stage("inventory").decided
     assert 'datadir: "/var/lib/mysql"' in proposal
     assert 'cluster_name: "MariaDB Galera Cluster"' in proposal

@@ -271,6 +271,7 @@ def test_a_cluster_formed_by_hand_is_adopted(fresh: Cluster) -> None:
 
     `check` shows the differences in the configuration before the run, and none after it.
     """
+    fresh.write(galera="      tls: false\n")
     by_hand(fresh, *DB)
     inside(fresh.lab, "db1", "galera_new_cluster")
     for name in ("db2", "db3", "db1"):
@@ -331,6 +332,7 @@ def test_an_unreachable_member_stops_the_forming_and_not_the_preparing(fresh: Cl
 
 def test_nobody_is_bootstrapped_beside_a_living_member(fresh: Cluster) -> None:
     """Only db3 is Primary, and the others have no data. They join db3, and the chain bootstraps no second cluster."""
+    fresh.write(galera="      tls: false\n")
     by_hand(fresh, "db3")
     inside(fresh.lab, "db3", "galera_new_cluster && mariadb -e 'CREATE DATABASE precious'")
     uuid = fresh.seen()["db3"]["wsrep_cluster_state_uuid"]

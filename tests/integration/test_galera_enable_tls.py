@@ -13,7 +13,7 @@ from nornir_stack.tasks.galera.enable_tls import enable_tls
 from nornir_stack.tasks.keys import certificate_authority as authority
 from tests.integration.bank import TABLES
 from tests.integration.cluster_lab import DATADIR, DB, inside
-from tests.integration.life import Life, well
+from tests.integration.life import Life, refusal, well
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -62,7 +62,7 @@ def cluster(life: Life) -> Life:
 
 
 def test_a_running_cluster_is_converted(life: Life) -> None:
-    """A cluster without encryption keeps its mode in galera.deploy. galera.enable_tls converts it while clients write.
+    """A cluster without encryption keeps its mode in galera.deploy, which fails. galera.enable_tls converts it while clients write.
 
     No acknowledged transfer is lost. A second run changes nothing.
     """
@@ -70,9 +70,9 @@ def test_a_running_cluster_is_converted(life: Life) -> None:
     life.write(galera="      tls: false\n")
     well(life.form())
     life.write()
-    report = well(life.form())
+    report = life.form()
+    assert "Run galera.enable_tls" in refusal(report)
     assert report.changed == ()
-    assert "galera.enable_tls" in report.to_json()
     inside(life.lab, "db1", f'mariadb -e "{TABLES}"')
     uuid = life.uuid()
     assert life.run(enable_tls(), dry_run=True).exit_code == 3, "a dry run shows the changes"

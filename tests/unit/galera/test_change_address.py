@@ -54,7 +54,7 @@ def gets_turn(survey: Survey[AddressState]) -> bool:
 
 def test_the_address_is_current(galera: NewCluster) -> None:
     """The member is not drained. The other hosts are checked, because an earlier run may have been interrupted."""
-    members = galera()
+    members = galera(tls=False)
     members.succeed(deploy())  # it writes the declared configuration
     report = members.succeed(change_address(member="db2"))
     assert steps(report) == [*BEGIN, *LEARN, *FORGET]

@@ -132,7 +132,7 @@ def test_only_a_real_run_commits(galera: NewCluster, monkeypatch: pytest.MonkeyP
         return Node(task).result((GOOD,))
 
     monkeypatch.setattr(sys.modules[status.__module__], "try_as_client", try_as_client)
-    site = galera().site
+    site = galera(tls=False).site
     for name in WELL:
         site[name].answer(
             "read disk and clock", lambda _: f"blocks 9\navailable 9\nblock_size 1\nunit_age 1\nclock {time.time()}"

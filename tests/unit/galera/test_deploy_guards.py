@@ -9,11 +9,13 @@ from nornir.core.inventory import Group
 
 from nornir_stack import Secret, hosts
 from nornir_stack.tasks.galera.deploy import deploy
+from nornir_stack.tasks.galera.enable_tls import enable_tls
 from nornir_stack.tasks.galera.health_endpoint import health_endpoint
 from nornir_stack.tasks.galera.settings import LIBRARY_TLS
 from nornir_stack.tasks.galera.setup.certificates import AUTHORITY
 from nornir_stack.tasks.galera.setup.install import write_config
 from tests.unit.fleets import fleet
+from tests.unit.scripted import lose_answer
 
 if TYPE_CHECKING:
     from tests.unit.galera.model_cluster import NewCluster
@@ -54,17 +56,39 @@ def test_a_new_cluster(galera: NewCluster) -> None:
 @pytest.mark.parametrize("line", ["foreign", "unsafe 0 -1"])
 def test_data_that_an_sst_replaces_are_archived(galera: NewCluster, line: str) -> None:
     """db2 has databases of unknown origin, of which the cluster may have no copy."""
-    cluster = galera("synced A 9", line)
+    cluster = galera("synced A 9", line, tls=False)
     cluster.succeed(deploy())
     assert cluster.actions[-2:] == ["db2: archive", "db2: start by SST"]
 
 
 def test_a_running_cluster_keeps_running_without_tls(galera: NewCluster) -> None:
-    """No member restarts. With a certificate, a restarted member could not join the others."""
+    """No member restarts. With a certificate, a restarted member could not join the others. The run fails until all encrypt."""
     cluster = galera("synced A 9", "down A 7")
-    cluster.succeed(deploy())
+    assert "Run galera.enable_tls" in cluster.fail(deploy())
     assert cluster.actions == ["db2: start"]
     assert LIBRARY_TLS.cert not in cluster.site["db1"].files
+    cluster.succeed(enable_tls())
+    cluster.succeed(deploy())
+
+
+def test_an_unfinished_change_to_tls(galera: NewCluster) -> None:
+    """db2 encrypts, but still admits a member without a certificate."""
+    cluster = galera("synced A 9", "synced A 9")
+    cluster.encrypt()
+    cluster["db2"].variables["wsrep_provider_options"] += ";socket.dynamic=true"
+    assert "without TLS is possible on db2," in cluster.fail(deploy())
+
+
+def test_a_member_that_does_not_say_whether_it_encrypts(galera: NewCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = galera("synced A 9", "synced A 9")
+    cluster.encrypt()
+    sentence = lose_answer(monkeypatch, "clear text", "db2")
+    assert sentence in cluster.fail(deploy())
+
+
+def test_the_only_member_needs_no_tls(galera: NewCluster) -> None:
+    """It sends no rows, and galera.enable_tls would refuse to restart it."""
+    galera("synced A 9").succeed(deploy())
 
 
 @pytest.mark.parametrize(
@@ -152,7 +176,7 @@ def test_the_server_needs_its_data_disk(galera: NewCluster) -> None:
 
 def test_the_data_disk_of_a_running_member_is_found(galera: NewCluster) -> None:
     """The inventory does not name it, and the server does not restart."""
-    cluster = galera("synced A 9", "synced A 9")
+    cluster = galera("synced A 9", "synced A 9", tls=False)
     cluster["db1"].printed = ["data_mount /var/lib/mysql", "mounted yes"]
     cluster.succeed(deploy())
     drop_in = "/etc/systemd/system/mariadb.service.d/50-nornir-stack-mount.conf"
@@ -163,7 +187,7 @@ def test_the_data_disk_of_a_running_member_is_found(galera: NewCluster) -> None:
 
 def test_a_disk_without_which_the_server_runs_is_not_required(galera: NewCluster) -> None:
     """With a stale line in /etc/fstab, the server would never start again."""
-    cluster = galera("synced A 9", "synced A 9")
+    cluster = galera("synced A 9", "synced A 9", tls=False)
     cluster["db1"].printed = ["data_mount /var/lib/mysql", "mounted no"]
     cluster.succeed(deploy())
     assert not [path for path in cluster.site["db1"].files if path.endswith("mount.conf")]
@@ -172,7 +196,7 @@ def test_a_disk_without_which_the_server_runs_is_not_required(galera: NewCluster
 @pytest.mark.parametrize(("before", "after"), [("/srv/binlog", "/srv/binlog"), ("/var", "/var/lib/mysql")])
 def test_a_mount_that_the_server_already_requires(galera: NewCluster, before: str, after: str) -> None:
     """The operator's choice stays. A mount above the data disk is required with it anyway."""
-    cluster = galera("synced A 9", "synced A 9")
+    cluster = galera("synced A 9", "synced A 9", tls=False)
     cluster["db1"].printed = ["data_mount /var/lib/mysql", "mounted yes"]
     drop_in = "/etc/systemd/system/mariadb.service.d/50-nornir-stack-mount.conf"
     cluster.site["db1"].files[drop_in] = f"# Written by nornir_stack.\n[Unit]\nAssertPathIsMountPoint={before}\n"

@@ -90,7 +90,7 @@ def test_the_end_of_a_split_gives_up_lost_members(galera):
 @pytest.mark.parametrize("command", [recover, deploy, lambda: replace_member(member="db3", backup_first=False)])
 def test_each_command_that_starts_it_gives_it_a_full_copy(galera, command):
     """Its seqno is behind that of the cluster, so Galera would send only the later commits."""
-    cluster = give_up_db3(galera)
+    cluster = give_up_db3(galera, tls=False)
     cluster.succeed(command())
     assert cluster.actions == FULL_COPY
     cluster.assert_order("db3: archive", f"db1: remove {UNIT}", "db1: delete rule for 10.0.0.3", "db3: start by SST")
@@ -127,7 +127,7 @@ def test_states_in_which_it_returns(galera, state, options, expected):
 
 
 def test_a_reinstalled_host_only_joins(galera):
-    cluster = give_up_db3(galera, "empty")
+    cluster = give_up_db3(galera, "empty", tls=False)
     cluster.succeed(deploy())
     assert cluster.actions == ["db3: start by SST"]
 

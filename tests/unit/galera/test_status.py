@@ -100,7 +100,7 @@ def measured(galera: NewCluster, monkeypatch: pytest.MonkeyPatch) -> Callable[[S
         monkeypatch.setattr(module, "metrics", metrics)
         monkeypatch.setattr(module, "local_backups", lambda task: Node(task).result(BackupStore()))
         monkeypatch.setattr(module, "try_as_client", lambda task, **_: Node(task).result((Attempt("10.0.0.100:3306"),)))
-        return galera().site
+        return galera(tls=False).site
 
     return build
 
@@ -371,6 +371,17 @@ def test_metrics_are_written_before_a_problem_ends_the_run(measured: Callable[[S
 
 
 GOOD = {"binlog_format": "ROW", "innodb_autoinc_lock_mode": "2", "event_scheduler": "OFF", "wsrep_osu_method": "TOI"}
+
+
+def test_replication_in_clear_text_is_a_warning(measured: Callable[[Survey[MemberMetrics]], Site]) -> None:
+    """The inventory may declare it."""
+    site = measured(watched())
+    assert site.run(status()).exit_code == 0
+    for name in ("db1", "db2", "db3"):
+        del site.nr.inventory.hosts[name].data["galera"]["tls"]
+    report = site.run(status())
+    assert report.exit_code == 3
+    assert "Run galera.enable_tls" in report.to_json()
 
 
 def test_schemas() -> None:
