@@ -26,6 +26,7 @@ from .planning.member import Member as Member
 from .recover import recover as recover
 from .remove_accounts import remove_accounts as remove_accounts
 from .remove_member import remove_member as remove_member
+from .replace_ca import replace_ca as replace_ca
 from .restore import restore as restore
 from .restore_database import restore_database as restore_database
 from .restore_drill import test_restore as test_restore

@@ -16,6 +16,11 @@ lazy from nornir_stack.tasks.galera.member.declared import DB
 lazy from nornir_stack.tasks.galera.member.observe import member_status
 lazy from nornir_stack.tasks.galera.member.summary import summarize_member
 lazy from nornir_stack.tasks.galera.recover import recover as recover_galera
+lazy from nornir_stack.tasks.galera.replace_ca import (
+    check_authority_change as check_galera_authority_change,
+    has_library_authority as has_galera_authority,
+    replace_authority as replace_galera_authority,
+)
 lazy from nornir_stack.tasks.galera.restore import restore_cluster as restore_galera
 lazy from nornir_stack.tasks.galera.settings import (
     BINLOG_PORT,

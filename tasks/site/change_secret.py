@@ -20,7 +20,9 @@ from nornir_stack import (
     settings_of,
 )
 from nornir_stack.tasks.ceph.door import Ceph, ceph_secret, change_ceph_keys, check_ceph_key_change, check_lone_ceph
+from nornir_stack.tasks.galera.door import DB, check_galera_authority_change
 from nornir_stack.tasks.keys.door import derive_lasting, next_secret
+from nornir_stack.tasks.loadbalancer.door import LOADBALANCER
 from nornir_stack.tasks.openstack.door import (
     CLOUD,
     CLOUD_CEPH,
@@ -28,6 +30,7 @@ from nornir_stack.tasks.openstack.door import (
     check_secret_change,
     cloud_secret,
     get_topology,
+    replace_database_authority,
 )
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
 
@@ -37,13 +40,15 @@ _FOLLOWERS = frozenset(
 _CONTINUED = "This run completed an earlier change. If that secret has leaked since, run site.change_secret once more."
 
 
-@chain("site.change_secret", hosts=OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD, needs=[OpenStackClient])
+@chain("site.change_secret", hosts=OPENSTACK_HOSTS | CLOUD_CEPH | CLOUD | DB | LOADBALANCER, needs=[OpenStackClient])
 def change_secret(run: Run) -> None:
     """Replace the secret of the cloud, and with it the passwords of all services, the CAs and the certificates.
 
     The chain writes a new secret to the file of `openstack.secret`, and then runs `openstack.deploy`. All services restart, so the
     APIs and the dashboard pause for some minutes. Instances keep running. All tokens become invalid, and users must import the CA
     again. After an interruption, run the chain again: it continues with the same new secret.
+
+    The members of Galera get a new CA, and restart one after the other.
 
     Ceph gets new keys, and the services get new users there. A running instance keeps its old user until its next hard reboot. The
     chain names these instances, and a later `site.deploy_cloud` revokes each old user that nothing uses.
@@ -66,6 +71,8 @@ def change_secret(run: Run) -> None:
     has_ceph = bool(CLOUD_CEPH.resolve(run.inventory))
     if has_ceph and not is_continued:
         check_ceph_key_change(run)
+    if not is_continued:
+        check_galera_authority_change(run)
 
     run.explain(
         ["All services get new passwords and certificates, and restart. The APIs pause meanwhile. Instances keep running."]
@@ -73,6 +80,7 @@ def change_secret(run: Run) -> None:
     run.stage("new secret", [write_new_secret], CLOUD)
     if run.dry_run:  # all later changes follow from a secret that does not exist yet
         return
+    replace_database_authority(run)
     if has_ceph:
         run.include(change_ceph_keys())
     change.apply(run)

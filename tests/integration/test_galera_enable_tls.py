@@ -10,6 +10,7 @@ import pytest
 from nornir_stack import Secret
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.enable_tls import enable_tls
+from nornir_stack.tasks.galera.replace_ca import replace_ca
 from nornir_stack.tasks.keys import certificate_authority as authority
 from tests.integration.bank import TABLES
 from tests.integration.cluster_lab import DATADIR, DB, inside
@@ -131,6 +132,30 @@ def test_an_outsider_cannot_join(cluster: Life, files: str) -> None:
     assert cluster.says("db1", "wsrep_cluster_size") == "2"
     inside(cluster.lab, "db3", "systemctl start mariadb")
     cluster.uuid()
+
+
+def test_the_ca_is_replaced_while_clients_write(cluster: Life) -> None:
+    """Afterwards no member accepts a certificate of the old CA, and an SST works."""
+    thief = cluster.lab.hosts["db3"].root / "etc/old-member.pem"
+    thief.write_text((cluster.lab.hosts["db3"].root / "etc/nornir-stack/galera/member.pem").read_text())
+
+    def list_refusing() -> list[str]:
+        connect = "sleep 2 | openssl s_client -cert /etc/old-member.pem -connect {}:4567 2>&1 | grep -a alert || true"
+        return [name for name in DB if inside(cluster.lab, "db3", connect.format(cluster.address(name)))]
+
+    assert list_refusing() == []
+    inside(cluster.lab, "db1", f'mariadb -e "{TABLES}"')
+    uuid = cluster.uuid()
+    with cluster.bank() as bank, cluster.watched() as watch:
+        wait_for(lambda: len(bank.acked) > 20, 60, "20 transfers")
+        report = well(cluster.run(replace_ca()))
+    assert "PRIVATE KEY" not in report.to_json()
+    assert (watch.splits, cluster.uuid()) == ([], uuid)
+    cluster.audited(bank)
+    assert list_refusing() == list(DB)
+    assert well(cluster.form()).changed == ()
+    inside(cluster.lab, "db2", f"systemctl stop mariadb && rm -r {DATADIR}/*")
+    well(cluster.form())
 
 
 def test_a_certificate_is_renewed_without_restart(cluster: Life, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -517,6 +517,9 @@ def test_a_new_secret(cloud: Cloud) -> None:
     old_password, old_authority = password(cloud, "keystone nova"), (cloud.folder / "access/ca.pem").read_text()
     boot, old_token = ask_instance(BOOT_ID, address=hello), alice(lambda c: c.session.get_token())
 
+    read_database_ca = "cat /etc/nornir-stack/https/database-ca.pem"
+    old_database_ca = enter(cloud.lab, "control1", read_database_ca)
+
     began = time.monotonic()
     enter(cloud.lab, "control1", "systemctl mask --runtime nova-scheduler")
     assert not cloud.run(site.change_secret()).ok
@@ -531,6 +534,7 @@ def test_a_new_secret(cloud: Cloud) -> None:
 
     assert [can_log_in(cloud, "nova", secret) for secret in (old_password, new_password)] == [False, True]
     assert (cloud.folder / "access/ca.pem").read_text() != old_authority
+    assert old_database_ca not in enter(cloud.lab, "control1", read_database_ca)
     alice = cloud.login("alice")
     assert (
         cloud.login("admin")(lambda c: c.identity.head("/auth/tokens", headers={"X-Subject-Token": old_token})).status_code

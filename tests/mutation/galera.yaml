@@ -134,6 +134,10 @@ dangerous:
     tests:
       - tests/unit/galera/test_change_address_guards.py
       - tests/unit/galera/test_rolling_guards.py
+  tasks/galera/replace_ca.py:
+    danger: Restarts all members, and makes them refuse the certificates of the old CA.
+    tests:
+      - tests/unit/galera/test_replace_ca.py
   tasks/galera/enable_tls.py:
     danger: Restarts all members, and makes them refuse unencrypted connections.
     tests:

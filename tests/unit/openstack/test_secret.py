@@ -49,6 +49,10 @@ def _restart(task: Task, *, unit: str) -> Any:
     return node.result()
 
 
+def _replace_ca(run: Any) -> None:
+    run.stage("CA", [note_task("CA of Galera")], CONTROL)
+
+
 class Deployment:
     """Takes the place of `openstack.deploy`, and notes the passwords with which it ran."""
 
@@ -62,6 +66,8 @@ class Deployment:
         monkeypatch.setattr(module, "restart_unit", _restart)
         ceph = Chain("ceph", Stage("run", [note_task("keys of Ceph")], CONTROL))
         monkeypatch.setattr(import_module(change_secret.__module__), "change_ceph_keys", lambda: ceph)
+        for name, step in (("check_galera_authority_change", lambda _: None), ("replace_database_authority", _replace_ca)):
+            monkeypatch.setattr(import_module(change_secret.__module__), name, step)
 
     def _deploy(self, *, horizon: bool) -> Chain:
         dashboard = [note_task("dashboard")] if horizon else []
@@ -158,7 +164,7 @@ def test_an_interrupted_change_continues_with_the_same_secret(
     first, continued, second = deployment.passwords
     assert (first == continued, len({old, first, second})) == (True, 3)
     assert lasting_values(site) == before
-    assert site.changes.count("control1: keys of Ceph") == 3
+    assert site.changes.count("control1: keys of Ceph") == site.changes.count("control1: CA of Galera") == 3
     assert [file.name for file in master.parent.glob("*master*")] == ["master"]
     assert master.stat().st_mode & 0o777 == 0o600
     assert master.read_text().strip() not in report.to_json()
