@@ -20,11 +20,21 @@ from nornir_stack.tasks.galera.backups.bucket import (
     UNENCRYPTED_PROBLEM,
     delete_copies,
     install_rclone,
+    note_copies,
     protect_copies,
     upload_backups,
 )
-from nornir_stack.tasks.galera.backups.catalog import BUCKET, FULL, INCREMENTAL, Backup, BackupStore, restore_chain
+from nornir_stack.tasks.galera.backups.catalog import (
+    BUCKET,
+    BUCKETS,
+    PLAIN_BUCKET,
+    Backup,
+    BackupStore,
+    outline_backup,
+    restore_chain,
+)
 from nornir_stack.tasks.galera.backups.encryption import declared_password
+from nornir_stack.tasks.galera.backups.locked_copies import format_notes, own_locked_stores, owner_ids
 from nornir_stack.tasks.galera.backups.observe import (
     OBSERVE_SECONDS,
     backup_hosts,
@@ -59,20 +69,22 @@ class Aftercare:
     Attributes:
         expired: The labels of the backups to delete, by host.
         uploads: The labels that the bucket needs: the new backup and those that it continues. Empty without a bucket.
-        expired_copies: The labels to delete in the bucket.
+        expired_copies: The labels to delete in the bucket, by `BUCKET`, `PLAIN_BUCKET` or the folder of another password.
         stream: None if the binary logs cannot leave the member.
         previous_copy: The label of the newest copy in the bucket so far, or ''.
         lacks_password: The inventory declares a bucket, but nothing may be copied to it.
         second_copy: For another member, if neither a storage host nor a bucket gets the backup.
+        notes: The lines by which the copies can expire after a change of the password.
     """
 
     expired: Mapping[str, tuple[str, ...]]
     uploads: tuple[str, ...]
-    expired_copies: tuple[str, ...]
+    expired_copies: Mapping[str, tuple[str, ...]]
     stream: BinlogStream | None
     previous_copy: str = ""
     lacks_password: bool = False
     second_copy: SecondCopy | None = None
+    notes: tuple[str, ...] = ()
 
 
 @parses_arguments
@@ -160,7 +172,7 @@ def back_up_to(
         _copy_to_second_member(run, plan, after.second_copy, folder=folder)
     if after.uploads:
         upload = bind(upload_backups, folder=folder, labels=after.uploads, previous=after.previous_copy)
-        run.stage("copy to the bucket", [install_rclone, upload], storage)
+        run.stage("copy to the bucket", [install_rclone, upload, bind(note_copies, notes=after.notes)], storage)
         protect_copies(run, plan.storage_host)
     if after.stream:
         start_stream(run, after.stream)
@@ -170,7 +182,8 @@ def back_up_to(
         report = run.warn if is_last_step else run.refuse
         report([f"{describe_backup(plan, after)} {UNENCRYPTED_PROBLEM}"])
     if after.expired_copies:
-        run.stage("delete in the bucket", [bind(delete_copies, labels=after.expired_copies)], storage)
+        deletions = [bind(delete_copies, labels=labels, place=place) for place, labels in after.expired_copies.items()]
+        run.stage("delete in the bucket", deletions, storage)
     run.refuse(doubts)
     run.conclude(describe_backup(plan, after))
 
@@ -208,9 +221,7 @@ def read_backup_hosts(run: Run, name: str, *, folder: str, storage_host: str) ->
 def plan_aftercare(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: str, keep_full: int, keep_days: int) -> Aftercare:
     """Decide which backups expire after the planned one, which are copied to the bucket, and where the binary logs go."""
     stores = stores_after(survey, plan)
-    expired: dict[str, tuple[str, ...]] = {}
-    for host, old in expired_backups(stores, keep_full=keep_full, keep_days=keep_days, origin=plan.origin):
-        expired[host] = (*expired.get(host, ()), old.label)
+    expired = _labels_by_place(expired_backups(stores, keep_full=keep_full, keep_days=keep_days, origin=plan.origin))
 
     store = stores[plan.storage_host]
     needed = restore_chain(store.backups[-1], store.backups) or ()
@@ -220,19 +231,31 @@ def plan_aftercare(survey: Survey[BackupInputs], plan: BackupPlan, *, folder: st
         return Aftercare(
             expired,
             uploads=(),
-            expired_copies=(),
+            expired_copies={},
             stream=stream,
             lacks_password=store.bucket is not None,
             second_copy=plan_second_copy(survey, plan, needed[:-1]),
         )
-    copies = expired_backups(Survey({BUCKET: bucket}), keep_full=keep_full, keep_days=keep_days, origin=plan.origin)
+    owners = owner_ids(plan.origin, survey[plan.member].addresses)
+    places = {BUCKET: bucket, **own_locked_stores(bucket, owners)}
+    if bucket.plain_copies:
+        places[PLAIN_BUCKET] = bucket.plain_copies
+    copies = expired_backups(Survey(places), keep_full=keep_full, keep_days=keep_days, origin=plan.origin)
     return Aftercare(
         expired,
         uploads=tuple(copy.label for copy in needed),
-        expired_copies=tuple(copy.label for _, copy in copies),
+        expired_copies=_labels_by_place(copies),
         stream=stream,
         previous_copy=previous_label(store.bucket, plan.origin),
+        notes=format_notes(bucket, plan.origin, owners),
     )
+
+
+def _labels_by_place(backups: Sequence[tuple[str, Backup]]) -> dict[str, tuple[str, ...]]:
+    labels: dict[str, tuple[str, ...]] = {}
+    for place, stored in backups:
+        labels[place] = (*labels.get(place, ()), stored.label)
+    return labels
 
 
 def describe_aftercare(plan: BackupPlan, after: Aftercare, *, is_cloud: bool = False) -> list[str]:
@@ -254,8 +277,11 @@ def describe_aftercare(plan: BackupPlan, after: Aftercare, *, is_cloud: bool = F
             f"The backup stays on {plan.member}, the member that it protects. Set storage_host=, or galera.backup_bucket in the"
             " inventory."
         )
-    for place, labels in (*after.expired.items(), (BUCKET, after.expired_copies)):
-        reasons += [f"Afterwards {label} on {place} is deleted." for label in labels]
+    for host, labels in after.expired.items():
+        reasons += [f"Afterwards {label} on {host} is deleted." for label in labels]
+    for place, labels in after.expired_copies.items():
+        name = place if place in BUCKETS else f"{BUCKET} ({place})"
+        reasons += [f"Afterwards {label} on {name} is deleted." for label in labels]
     return reasons
 
 
@@ -362,27 +388,7 @@ def backup_before_change(
 
 def stores_after(survey: Survey[BackupInputs], plan: BackupPlan) -> Survey[BackupStore]:
     """Return all stores as they will be after the planned backup, which is the last. The rules for old backups count it."""
-    planned = Backup(
-        label=plan.label,
-        cluster="",
-        kind=INCREMENTAL if plan.base else FULL,
-        base=plan.base.label if plan.base else "",
-        member=plan.member,
-        server="",
-        uuid="",
-        seqno=0,
-        gtid="",
-        binlog="",
-        offset=0,
-        from_lsn=0,
-        to_lsn=0,
-        server_start="",
-        started=plan.started,
-        finished=plan.started,
-        size=0,
-        logs=(),
-        checksum="",
-    )
+    planned = outline_backup(plan.label, plan.base.label if plan.base else "", plan.started, plan.member)
     found = {host: one.store for host, one in survey.items() if one.store}
     store = found[plan.storage_host]
     return Survey({**found, plan.storage_host: replace(store, backups=(*store.backups, planned))})

@@ -21,6 +21,7 @@ from nornir_stack.tasks.galera.backups.choose_backup import OTHER_PLACE, lost_st
 from nornir_stack.tasks.galera.backups.choose_cluster import timeline_problems
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.integrity import check_bucket, check_store
+from nornir_stack.tasks.galera.backups.locked_copies import describe_locked
 from nornir_stack.tasks.galera.backups.observe import choose_place, has_site_backup, product_blockers
 from nornir_stack.tasks.galera.backups.restorable_times import describe_windows, find_windows
 from nornir_stack.tasks.galera.backups.same_release import can_restore, release_of
@@ -167,6 +168,7 @@ def describe_backups(survey: Survey[BackupStore], password: str = "", members: C
         for one, host in reversed(rows)
     ]
     for host, store in survey.items():
+        lines += [describe_locked(copy) for copy in reversed(store.locked)]
         lines += [
             f"{host} {one.label}: from another cluster with this name, on {join_words(one.members)}." for one in store.foreign
         ]

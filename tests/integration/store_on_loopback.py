@@ -23,10 +23,11 @@ import nornir_stack
 from nornir_stack import Chain, Node, RefusedError, Secret, Stage, bind, chain, hosts
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import site
-from nornir_stack.tasks.galera.backups.bucket import _DELETE, _DOWNLOAD, LIST_BUCKET, RCLONE, UPLOAD
+from nornir_stack.tasks.galera.backups.bucket import _DELETE, _DOWNLOAD, LIST_BUCKET, LIST_LOCKED, RCLONE, UPLOAD, WRITE_NOTES
 from nornir_stack.tasks.galera.backups.catalog import parse_store
 from nornir_stack.tasks.galera.backups.encryption import password_lines
 from nornir_stack.tasks.galera.backups.integrity import CHECK_IN_BUCKET, remove_damaged
+from nornir_stack.tasks.galera.backups.locked_copies import format_notes, parse_locked
 from nornir_stack.tasks.galera.comparison.compare import Comparison
 from nornir_stack.tasks.galera.door import GALERA_BACKUP_FOLDER
 from nornir_stack.tasks.keys.master_secret import RECORD, derive, next_secret
@@ -440,7 +441,10 @@ def test_copies_of_galera_in_a_bucket_with_versions(cloud, minio, tmp_path):
     assert remove_damaged(listed, run(CHECK_IN_BUCKET, 1 << 20, LABEL)) == listed
     run(_DOWNLOAD, tmp_path / "got", f"{LABEL}/stream/parts.db1")
     assert list((tmp_path / "got" / LABEL).glob("stream/parts.db1/*"))
+    run(WRITE_NOTES, "owner.1", *format_notes(listed, listed.backups[0].origin, ["a1"]))
+    assert [(copy.label, copy.owners) for copy in parse_locked(run(LIST_LOCKED, "db.1f"))] == [(LABEL, ("a1",))]
     run(_DELETE, LABEL)
+    assert parse_locked(run(LIST_LOCKED, "db.1f", "gone")) == ()
     listed = parse_store(run(LIST_BUCKET), is_bucket=True)
     assert (listed.backups, list(listed.damaged)) == ((), [])
     assert "data.tar.zst" in rclone("lsf -R --s3-versions s3:backups").stdout

@@ -367,8 +367,8 @@ def bucket(cluster: Kept, tmp_path: Path) -> Iterator[None]:
 def test_copies_in_a_bucket(cluster: Kept) -> None:
     """All members are lost with their backups. The copies in S3-compatible storage restore every row, also one after the backup.
 
-    Retention also applies to the copies. No process list, log or report has the key of the bucket. Without a password, the backup
-    stays on the members.
+    Retention also applies to the copies, even after a change of the password. No process list, log or report has the key of the
+    bucket. Without a password, the backup stays on the members.
     """
     cluster.insert("old")
     groups = cluster.folder / "groups.yaml"
@@ -408,6 +408,14 @@ def test_copies_in_a_bucket(cluster: Kept) -> None:
     assert set(cluster.rows(ROWS).values()) == {"old\none\nthree\ntwo\n"}
     cluster.uuid()
     assert well(cluster.run(restore(until="latest"))).changed == ()
+
+    (cluster.folder / "newer").write_text("a newer password")
+    setting = f"backup_password: !secret file:{cluster.folder}"
+    groups.write_text(declared.replace(f"{setting}/password", f"{setting}/newer"))
+    well(cluster.run(backup()))
+    assert f"bucket {label}: in the folder t." in decisions(well(cluster.run(list_backups())))
+    well(cluster.run(backup(keep_full=1)))
+    assert "in the folder t." not in decisions(well(cluster.run(list_backups(max_age="1h"))))
 
 
 @contextmanager

@@ -30,6 +30,7 @@ class BackupInputs:
         password_id: Identifies the declared password of the backups, or ''.
         origin: That of the member's data. See origin.py.
         events: The scheduled events that are enabled on the member.
+        addresses: Those of all declared members.
     """
 
     target: RollingTarget = field(default_factory=RollingTarget)
@@ -41,6 +42,7 @@ class BackupInputs:
     password_id: str = ""
     origin: str = ""
     events: tuple[str, ...] = ()
+    addresses: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

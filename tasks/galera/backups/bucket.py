@@ -4,6 +4,7 @@ The bucket has the same folders as a backup store. The manifest of a copy is upl
 is complete. Each password has its own folder, because rclone reads no file of another password.
 """
 
+import hashlib
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -11,9 +12,12 @@ from dataclasses import replace
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Command, Node, RefusedError, Run, Secret, hosts, read_script, settings_of, sh
+from nornir_stack import Command, Node, Output, RefusedError, Run, Secret, hosts, read_script, settings_of, sh
 from nornir_stack.tasks import system
 from nornir_stack.tasks.galera.backups.catalog import (
+    BUCKET,
+    BUCKETS,
+    PLAIN_BUCKET,
     PRINT_BACKUPS,
     BackupStore,
     cluster_folder,
@@ -22,6 +26,7 @@ from nornir_stack.tasks.galera.backups.catalog import (
     separate_foreign,
 )
 from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id, password_lines, stream_lines
+from nornir_stack.tasks.galera.backups.locked_copies import parse_locked
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.settings import Galera
 from nornir_stack.tasks.storage.door import DAY_SECONDS, BackupBucket, keep_versions
@@ -31,6 +36,8 @@ _LIST_SECONDS = 120.0
 _NO_COMMAND = 127  # the shell's exit code if a program is not installed
 RCLONE = READ_PASSWORD + read_script("bucket.sh")
 LIST_BUCKET = PRINT_BACKUPS + read_script("list_bucket.sh")
+LIST_LOCKED = read_script("list_locked.sh")
+WRITE_NOTES = r"""name=$1; shift; printf '%s\n' "$@" | rclone rcat -- "store:$place/$name" """
 UPLOAD = read_script("upload.sh")
 UNENCRYPTED_PROBLEM = (
     "Nothing is copied to the bucket, because it would leave the site unencrypted. Declare galera.backup_password, for example"
@@ -82,8 +89,7 @@ def _list_folder(node: Node, *, is_plain: bool) -> BackupStore:
     if done.exit_code == _NO_COMMAND:
         return BackupStore(unreadable=(f"rclone is not installed on {node.name}",), needs_rclone=True)
     if not done.ok:
-        reason = (done.stderr.strip() or "no answer").splitlines()[-1]
-        return BackupStore(unreadable=(f"{node.name} cannot read the bucket: {reason}",))
+        return BackupStore(unreadable=(_describe_failure(node, done),))
     cluster = cluster_folder(node, "/").lstrip("/")
     bucket = separate_foreign(parse_store(done.stdout, is_bucket=True), declared_addresses(node.task.nornir.inventory))
     if is_plain:
@@ -91,15 +97,31 @@ def _list_folder(node: Node, *, is_plain: bool) -> BackupStore:
     folders = parse_lists(done.stdout)["folder"]
     if f"{cluster}/" in folders:
         bucket = replace(bucket, plain_copies=_list_folder(node, is_plain=True))
-    if not (bucket.backups or bucket.foreign) and has_other_password(folders, cluster):
+    others = other_password_folders(folders, cluster)
+    if others:
+        bucket = _add_locked(node, bucket, others)
+    if bucket.locked and not (bucket.backups or bucket.foreign):
         problem = f"The bucket has backups of '{cluster}', but with another password. Check galera.backup_password"
         return replace(bucket, unreadable=(problem,))
     return bucket
 
 
-def has_other_password(folders: Sequence[str], cluster: str) -> bool:
-    """Tell whether one of the other folders of the bucket has encrypted copies of this cluster."""
-    return any(re.fullmatch(rf"{re.escape(cluster)}\.[0-9a-f]{{12}}/", folder) for folder in folders)
+def _add_locked(node: Node, bucket: BackupStore, folders: Sequence[str]) -> BackupStore:
+    listing = rclone_command(node, LIST_LOCKED, *folders, label="list the copies with other passwords")
+    done = node.read(listing, timeout=_LIST_SECONDS, exit_codes=None)
+    if not done.ok:
+        return replace(bucket, unreadable=(_describe_failure(node, done),))
+    return replace(bucket, locked=parse_locked(done.stdout))
+
+
+def _describe_failure(node: Node, done: Output) -> str:
+    reason = (done.stderr.strip() or "no answer").splitlines()[-1]
+    return f"{node.name} cannot read the bucket: {reason}"
+
+
+def other_password_folders(folders: Sequence[str], cluster: str) -> list[str]:
+    """Return those of the bucket's other folders that are for encrypted copies of this cluster."""
+    return [folder.removesuffix("/") for folder in folders if re.fullmatch(rf"{re.escape(cluster)}\.[0-9a-f]{{12}}/", folder)]
 
 
 def is_copy_bucket(inventory: Inventory, bucket: BackupBucket) -> bool:
@@ -133,16 +155,28 @@ def upload_backups(task: Task, *, folder: str, labels: Sequence[str], previous: 
         node.change(upload, timeout=DAY_SECONDS, diff="".join(f"+{label}\n" for label in new), idempotent=True)
 
 
+def note_copies(task: Task, *, notes: Sequence[str]) -> None:
+    """Write the lines of `format_notes` to the bucket. Clusters that share its folder have other addresses, and so another file."""
+    node = Node(task)
+    addresses = " ".join(declared_addresses(node.inventory))
+    name = f"owner.{hashlib.sha256(addresses.encode()).hexdigest()[:4]}"
+    node.change(rclone_command(node, WRITE_NOTES, name, *notes, label="note the copies of this cluster"), idempotent=True)
+
+
 def require_password(inventory: Inventory) -> None:
     """Raise RefusedError if what is written to the bucket would not be encrypted."""
     if not get_password(inventory):
         raise RefusedError(UNENCRYPTED_PROBLEM)
 
 
-def delete_copies(task: Task, *, labels: Sequence[str]) -> None:
-    """Delete backups in the bucket, in this order."""
+def delete_copies(task: Task, *, labels: Sequence[str], place: str = BUCKET) -> None:
+    """Delete backups in the bucket, in this order. `place` is one of `BUCKETS`, or the folder of another password.
+
+    Names are not encrypted, so any password deletes there.
+    """
     node = Node(task)
-    delete = rclone_command(node, _DELETE, *labels, label=f"delete {', '.join(labels)} in the bucket")
+    access, secrets = bucket_access(node, is_plain=place == PLAIN_BUCKET, folder="" if place in BUCKETS else place)
+    delete = sh(RCLONE + _DELETE, *access, *labels, stdin=secrets, label=f"delete {', '.join(labels)} in the bucket")
     node.change(delete, timeout=DAY_SECONDS, diff="".join(f"-{label}\n" for label in labels))
 
 
@@ -164,17 +198,20 @@ def copies_folder(folder: str, bucket: str, password: str) -> str:
     return f"{folder}.{password_id(password, bucket)}" if password else folder
 
 
-def bucket_access(node: Node, *, is_plain: bool = False, stream: str = "") -> tuple[tuple[str, ...], Secret]:
+def bucket_access(node: Node, *, is_plain: bool = False, stream: str = "", folder: str = "") -> tuple[tuple[str, ...], Secret]:
     """Return the first arguments and the standard input of a script that begins with `RCLONE`.
 
     Args:
         stream: The label of a backup. The script gets only the key of the binary logs after it.
+        folder: Use this folder of the bucket, not that of the password.
     """
     bucket = get_bucket(node.task.nornir.inventory)
     if bucket is None:
         raise RefusedError(f"{node.name}: galera.backup_bucket is not declared.")
     password = "" if is_plain else get_password(node.task.nornir.inventory)
     place = f"{bucket.name}{copies_folder(cluster_folder(node, '/'), bucket.name, password)}"
+    if folder:
+        place = f"{bucket.name}/{folder}"
     lines = stream_lines(password, stream) if stream else password_lines(password)
     secrets = Secret(literal=f"{lines}{bucket.secret_key.reveal()}\n")
     return (bucket.url, bucket.region, bucket.access_key, place), secrets

@@ -93,6 +93,42 @@ class Backup:
         return json.dumps({**data, "manifest_checksum": _hash_manifest(data)}, indent=2) + "\n"
 
 
+def outline_backup(label: str, base: str, finished: int, member: str = "") -> Backup:
+    """Return what the rules of expiry need of a backup whose manifest does not exist yet, or cannot be read."""
+    return Backup(
+        label=label,
+        cluster="",
+        kind=INCREMENTAL if base else FULL,
+        base=base,
+        member=member,
+        server="",
+        uuid="",
+        seqno=0,
+        gtid="",
+        binlog="",
+        offset=0,
+        from_lsn=0,
+        to_lsn=0,
+        server_start="",
+        started=finished,
+        finished=finished,
+        size=0,
+        logs=(),
+        checksum="",
+    )
+
+
+@dataclass(frozen=True)
+class LockedCopy:
+    """A copy in the bucket that has another password. All but its `folder` and its `label` is from a note: see locked_copies.py."""
+
+    folder: str
+    label: str
+    base: str = ""
+    finished: int = 0
+    owners: tuple[str, ...] = ()
+
+
 def _hash_manifest(data: Mapping[str, Any]) -> str:
     return hashlib.sha256(json.dumps(data, sort_keys=True).encode()).hexdigest()
 
@@ -109,6 +145,7 @@ class BackupStore:
         now: The host's clock, in seconds since 1970.
         bucket: The copies in S3-compatible storage, as this host sees them. None if the inventory declares no bucket.
         plain_copies: Only in a bucket with a password: its older copies without one.
+        locked: Only in a bucket: its copies with other passwords.
         streams: The binary logs that continue the backups.
         needs_rclone: The host cannot list the bucket, because rclone is missing.
     """
@@ -124,6 +161,7 @@ class BackupStore:
     damaged: Mapping[str, str] = field(default_factory=dict)
     foreign: tuple[Backup, ...] = ()
     needs_rclone: bool = False
+    locked: tuple[LockedCopy, ...] = ()
 
     def list_streams(self, label: str) -> list[Stream]:
         """List the streams that continue a backup."""

@@ -8,7 +8,7 @@ from nornir.core.task import Task
 from nornir_stack import MySqlClient, Node, Result, Selector, hosts, read_script, role, sh
 from nornir_stack.tasks.galera.backups.backup_plan import BackupInputs
 from nornir_stack.tasks.galera.backups.bucket import list_bucket
-from nornir_stack.tasks.galera.backups.catalog import read_store
+from nornir_stack.tasks.galera.backups.catalog import declared_addresses, read_store
 from nornir_stack.tasks.galera.backups.encryption import get_password, password_id
 from nornir_stack.tasks.galera.backups.origin import read_origin
 from nornir_stack.tasks.galera.member.declared import DB, experimental_blockers
@@ -92,6 +92,7 @@ def observe_host(task: Task, *, folder: str, storage_host: str = "") -> Result[B
             root_can_log_in=root_can_log_in,
             events=tuple(parse_lists(output)["event"]),
             password_id=password,
+            addresses=declared_addresses(inventory),
             origin=read_origin(MySqlClient(node)) or target.maintenance.member.position.uuid,
         )
     )

@@ -11,10 +11,13 @@ from nornir_stack import Secret, bind, hosts
 from nornir_stack.tasks.galera.backup import backup, backup_before_change
 from nornir_stack.tasks.galera.backups.backup_plan import choose_source
 from nornir_stack.tasks.galera.backups.bucket import delete_copies, upload_backups
+from nornir_stack.tasks.galera.backups.catalog import BackupStore
 from nornir_stack.tasks.galera.backups.encryption import password_id, stream_key
+from nornir_stack.tasks.galera.backups.locked_copies import format_notes, owner_ids
 from nornir_stack.tasks.galera.backups.observe import has_site_backup
 from nornir_stack.tasks.galera.backups.take_backup import install_tools, take_backup
 from nornir_stack.tasks.galera.backups.verify_and_delete import delete_backups
+from nornir_stack.tasks.galera.list_backups import list_backups
 from nornir_stack.tasks.galera.settings import BACKUP_FOLDER
 from tests.unit.fleets import fleet
 from tests.unit.galera.backed_up_cluster import (
@@ -32,7 +35,7 @@ from tests.unit.galera.backed_up_cluster import (
 )
 from tests.unit.galera.model_cluster import steps
 from tests.unit.galera.shorthand import uuid
-from tests.unit.galera.test_backup import TOLD, seen
+from tests.unit.galera.test_backup import NOW, TOLD, listing, seen
 from tests.unit.scripted import Reply, lose_answer, reasons
 from tests.unit.system.models import Apt
 
@@ -345,6 +348,58 @@ def test_only_expired_copies_are_deleted_in_the_bucket(with_bucket: Cluster) -> 
     assert with_bucket.site.changes[-1] == f"db3: delete {INCREMENT.label}, {OLDEST.label} in the bucket"
     (delete,) = with_bucket.site["db3"].commands("rclone deletefile")
     assert delete.argv[7].startswith("backups/shop.")
+
+
+EARLIER = "shop.0123456789ab"
+
+
+def change_the_password(cluster: Cluster, owners: tuple[str, ...]) -> None:
+    """Move the copies to the folder of an earlier password, with the notes of these owners."""
+    notes = format_notes(BackupStore(tuple(cluster.bucket.values())), "", owners) if owners else ()
+    lines = [f"file {EARLIER}/{label}/manifest.json.bin" for label in cluster.bucket]
+    lines += [f"note {EARLIER}/{note}" for note in notes]
+    for member in cluster.members:
+        cluster.site[member].answer("list the backups in the bucket", f"{listing()}folder {EARLIER}/\nfolder shop.x/")
+        cluster.site[member].answer("list the copies with other passwords", "\n".join(lines))
+
+
+@pytest.mark.parametrize(
+    ("owners", "rules", "deleted"),
+    [
+        (owner_ids(uuid("A"), ["10.0.0.1", "10.0.0.9"]), {"keep_full": 2}, (INCREMENT.label, OLDEST.label)),
+        (owner_ids(uuid("A"), ["10.0.0.1"]), {"keep_days": 10}, (INCREMENT.label, OLDEST.label)),
+        (owner_ids(uuid("A"), ["10.0.0.1"]), {"keep_full": 3}, ()),
+        (owner_ids(uuid("A"), ["10.0.0.1"]), {}, ()),
+        (owner_ids(uuid("A"), ["10.9.9.9"]), {"keep_full": 1}, ()),
+        (owner_ids(uuid("B"), ["10.0.0.1"]), {"keep_full": 1}, ()),
+        ((), {"keep_full": 1}, ()),
+    ],
+    ids=["count", "age", "kept", "no rule", "test system", "earlier cluster", "no note"],
+)
+def test_copies_with_an_earlier_password_expire(with_bucket, owners, rules, deleted):
+    """But only those that a note proves to be of this cluster."""
+    change_the_password(with_bucket, owners)
+    assert with_bucket.site.run(backup(**rules)).exit_code == 0
+    commands = with_bucket.site["db3"].commands("rclone deletefile")
+    assert [command.argv[7:] for command in commands] == ([(f"backups/{EARLIER}", *deleted)] if deleted else [])
+    (note,) = with_bucket.site["db3"].commands("note the copies")
+    assert note.argv[9:] == (f"1 {NEW} - {NOW} {' '.join(owner_ids(uuid('A'), ['10.0.0.1', '10.0.0.2', '10.0.0.3']))}",)
+
+
+def test_copies_with_an_earlier_password_are_listed(with_bucket):
+    change_the_password(with_bucket, ("a1",))
+    said = reasons(with_bucket.site.run(list_backups()))
+    assert all(f"bucket {label}: in the folder {EARLIER}, not restorable" in said for label in ALL)
+
+
+def test_copies_without_a_password_expire(with_bucket):
+    def list_folder(command):
+        return listing(OLDEST, RECENT) if command.argv[7] == "backups/shop" else f"{listing()}folder shop/"
+
+    with_bucket.site["db3"].answer("list the backups in the bucket", list_folder)
+    assert with_bucket.site.run(backup(keep_full=2)).exit_code == 0
+    (delete,) = with_bucket.site["db3"].commands("rclone deletefile")
+    assert delete.argv[7:] == ("backups/shop", OLDEST.label)
 
 
 def test_hosts_delete_before_the_upload(with_bucket: Cluster) -> None:

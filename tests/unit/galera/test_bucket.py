@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.galera.backups.bucket import _DOWNLOAD, LIST_BUCKET, RCLONE, UPLOAD
-from nornir_stack.tasks.galera.backups.catalog import parse_store
+from nornir_stack.tasks.galera.backups.bucket import _DELETE, _DOWNLOAD, LIST_BUCKET, LIST_LOCKED, RCLONE, UPLOAD, WRITE_NOTES
+from nornir_stack.tasks.galera.backups.catalog import LockedCopy, parse_store
 from nornir_stack.tasks.galera.backups.encryption import password_lines
 from nornir_stack.tasks.galera.backups.integrity import CHECK_IN_BUCKET, remove_damaged
+from nornir_stack.tasks.galera.backups.locked_copies import format_notes, parse_locked
 from tests.unit.galera.stored_cluster import LABEL, LAST_POSITION, OLD_STORE, SAMPLES, StoredCluster, write_programs
 
 if TYPE_CHECKING:
@@ -42,6 +43,19 @@ def fill_bucket(folder: Path, run, password: str) -> None:
     shutil.rmtree(cluster.home / LABEL / "stream")
     run(password, UPLOAD, cluster.home, "", LABEL)
     cluster.stream_to_bucket(("http://s3", "r", "key", "backups/shop"), password, "secret", folder / "bin")
+
+
+def test_copies_with_another_password(tmp_path: Path, run) -> None:
+    """They are listed with their notes, and deleted whole. The notes do not disturb their own password."""
+    fill_bucket(tmp_path, run, "old")
+    assert parse_locked(run("new", LIST_LOCKED, "shop", "gone")) == (LockedCopy("shop", LABEL),)
+    bucket = parse_store(run("old", LIST_BUCKET), is_bucket=True)
+    (copy,) = bucket.backups
+    run("old", WRITE_NOTES, "owner.1", *format_notes(bucket, copy.origin, ("a1", "b2")), "2 a later format")
+    assert parse_store(run("old", LIST_BUCKET), is_bucket=True).backups == (copy,)
+    assert parse_locked(run("new", LIST_LOCKED, "shop")) == (LockedCopy("shop", LABEL, "", copy.finished, ("a1", "b2")),)
+    run("new", _DELETE, LABEL)
+    assert [path.name for path in (tmp_path / "backups").rglob("*") if path.is_file()] == ["owner.1"]
 
 
 def test_the_bucket_of_release_0_1(tmp_path: Path, run) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from nornir_stack import RefusedError, Survey
 from nornir_stack.tasks.galera.backups.backup_plan import expired_backups
-from nornir_stack.tasks.galera.backups.bucket import has_other_password
+from nornir_stack.tasks.galera.backups.bucket import other_password_folders
 from nornir_stack.tasks.galera.backups.catalog import Backup, BackupStore, separate_foreign
 from nornir_stack.tasks.galera.backups.choose_cluster import timeline_problems
 from nornir_stack.tasks.galera.backups.find_binlogs import NO_END, LiveLog, LiveLogs, list_sources
@@ -137,7 +137,7 @@ def test_whose_logs_continue_a_backup(live: dict[str, LiveLogs], sources: list[s
 
 @pytest.mark.parametrize(("folder", "is_other"), [("shop/", False), ("shop.0123456789ab/", True), ("shop2/", False)])
 def test_a_mistyped_password_of_the_bucket(folder: str, is_other: bool) -> None:
-    assert has_other_password([folder], "shop") == is_other
+    assert bool(other_password_folders([folder], "shop")) == is_other
 
 
 @pytest.mark.parametrize("until", [LATEST, Target(time=NOW + 3 * 3600), Target(seqno=9)], ids=str)
