@@ -25,7 +25,14 @@ from nornir_stack.tasks.galera.backups.catalog import (
     parse_store,
     separate_foreign,
 )
-from nornir_stack.tasks.galera.backups.encryption import READ_PASSWORD, get_password, password_id, password_lines, stream_lines
+from nornir_stack.tasks.galera.backups.encryption import (
+    READ_PASSWORD,
+    get_password,
+    mark_key,
+    password_id,
+    password_lines,
+    stream_lines,
+)
 from nornir_stack.tasks.galera.backups.locked_copies import parse_locked
 from nornir_stack.tasks.galera.member.declared import DB
 from nornir_stack.tasks.galera.settings import Galera
@@ -202,7 +209,7 @@ def bucket_access(node: Node, *, is_plain: bool = False, stream: str = "", folde
     """Return the first arguments and the standard input of a script that begins with `RCLONE`.
 
     Args:
-        stream: The label of a backup. The script gets only the key of the binary logs after it.
+        stream: The label of a backup. The script gets only the keys for the stream after it.
         folder: Use this folder of the bucket, not that of the password.
     """
     bucket = get_bucket(node.task.nornir.inventory)
@@ -212,8 +219,10 @@ def bucket_access(node: Node, *, is_plain: bool = False, stream: str = "", folde
     place = f"{bucket.name}{copies_folder(cluster_folder(node, '/'), bucket.name, password)}"
     if folder:
         place = f"{bucket.name}/{folder}"
-    lines = stream_lines(password, stream) if stream else password_lines(password)
-    secrets = Secret(literal=f"{lines}{bucket.secret_key.reveal()}\n")
+    if stream:
+        secrets = Secret(literal=f"{stream_lines(password, stream)}{bucket.secret_key.reveal()}\n{mark_key(password)}\n")
+    else:
+        secrets = Secret(literal=f"{password_lines(password)}{bucket.secret_key.reveal()}\n")
     return (bucket.url, bucket.region, bucket.access_key, place), secrets
 
 

@@ -57,6 +57,11 @@ def stream_key(password: str, label: str) -> str:
     return password and hashlib.sha256(f"{label} {_stream_secret(password)}".encode()).hexdigest()
 
 
+def mark_key(password: str) -> str:
+    """Return the key of the marks in the bucket. They have no data, and with one key a single request reads those of all streams."""
+    return stream_key(password, "marks")
+
+
 def password_lines(password: str) -> str:
     """Return the input of a script that may open all backups and streams. No host may store it."""
     return f"{password}\n{_stream_secret(password)}\n"

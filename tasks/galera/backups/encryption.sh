@@ -6,7 +6,7 @@ use_crypt() {
     export RCLONE_CONFIG=/dev/null RCLONE_CONFIG_CRYPT_TYPE=crypt RCLONE_CONFIG_CRYPT_REMOTE="$1" RCLONE_CONFIG_CRYPT_PASSWORD
     export RCLONE_CONFIG_CRYPT_FILENAME_ENCRYPTION=off RCLONE_CONFIG_CRYPT_DIRECTORY_NAME_ENCRYPTION=false
 }
-# The same for the stream after the backup $1, which has a key of its own: see `stream_key`. $2: the folder of this backup.
+# The same for the stream after the backup $1, which has another key: see `stream_key`. $2: the folder of this backup.
 # Call it in a subshell. The caller sets $stream_secret.
 use_stream_key() {
     password=$(printf '%s %s' "$1" "$stream_secret" | sha256sum | cut -c 1-64)

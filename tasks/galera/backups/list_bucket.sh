@@ -10,11 +10,10 @@ names=$(ask lsf --recursive --max-depth 3 "$store")
 status=$?
 [ "$status" = 0 ] || [ "$status" = 3 ] || exit "$status" # 3: there is no such folder before the first upload
 ask lsf --dirs-only "store:${place%%/*}" 2>/dev/null | grep -v -x -F -- "${place#*/}/" | sed 's/^/folder /'
-# The marks that members write have the key of their stream. Older ones have the password.
-[ -z "$password" ] || printf '%s\n' "$names" | sed -n -E 's|^([0-9TZ]+-[a-z]+)/stream/until.*|\1|p' | sort -u |
-    while read -r label; do
-        (use_stream_key "$label" "store:$place/$label/stream" && ask copy --max-depth 1 crypt: "$copy/$label/stream" </dev/null)
-    done
+# The marks of all streams have one key, which opens nothing else. Older ones have the password.
+if [ -n "$password" ] && [ -n "$names" ]; then
+    (use_stream_key marks "store:$place" && ask copy --max-depth 3 --include '/*/stream/until*' crypt: "$copy")
+fi
 [ -z "$names" ] || ask copy --ignore-existing --max-depth 3 --include '/*/{manifest.json,stream/until*}' "$store" "$copy"
 printf '%s\n' "$names" | grep -E '^[0-9TZ]+-[a-z]+/(|manifest.json|followed-by[^/]*|stream/(until[^/]*|parts[^/]*/))$' |
     while read -r name; do

@@ -40,7 +40,7 @@ def choose_place(inventory: Inventory, folder: str, storage_host: str) -> tuple[
 def declared_retention(inventory: Inventory, folder: str, storage_host: str) -> int:
     """Return how many full backups the inventory keeps in this place, or 0 if it does not say.
 
-    Another place than the declared one may be an archive, and the default of the schedule is no wish of the operator.
+    Another place than the declared one may be an archive, and the operator has not chosen the default of the schedule.
     """
     own_folder, own_host = choose_place(inventory, "", "")
     if folder.rstrip("/") != own_folder.rstrip("/") or own_host not in {"", storage_host}:

@@ -20,7 +20,7 @@ most=34000000 # a part of 32 MiB, encrypted
 # A restore joins the parts in the order of their names, and takes each byte from the first part that has it.
 add_part() {
     name=${path#*/} parts=${path%%/*}
-    matches "$name" "$log\\.[0-9]{12}--${number}_${number}_${number}_${position}_${position}_$sum(\\.bin)?" || refuse "this is no part"
+    matches "$name" "$log\\.[0-9]{12}--${number}_${number}_${number}_${position}_${position}_$sum(\\.bin)?" || refuse "wrong name of a part"
     mkdir -p -- "$parts" || exit
     last=$(find "$parts" -type f -printf '%f\n' | sed 's/\.bin$//' | sort | tail -n 1)
     if ! printf '%s\n' "$last" "${name%.bin}" | sort -C -u; then
@@ -32,10 +32,10 @@ add_part() {
 
 # A mark never goes back, because a restore would end there.
 move_mark() {
-    [ "$length" -le 512 ] || refuse "this is no mark"
+    [ "$length" -le 512 ] || refuse "wrong format of a mark"
     read -r mark <"$incoming"
     label=${folder%/*}
-    matches "$mark" "stream 2 ${label##*/} $number $position $log $number $number $number $sum" || refuse "this is no mark"
+    matches "$mark" "stream 2 ${label##*/} $number $position $log $number $number $number $sum" || refuse "wrong format of a mark"
     [ "$(printf '%s\n' "${mark% *}" | sha256sum | cut -c 1-64)" = "${mark##* }" ] || refuse "the mark is damaged"
     # shellcheck disable=SC2046 # the time and the position of both marks
     set -- $(printf '%s\n' "$mark" | cut -d ' ' -f 4,5) $(cut -d ' ' -f 4,5 -- "$path" 2>/dev/null)
@@ -57,6 +57,6 @@ incoming=$(mktemp .incoming.XXXXXXXX) || refuse "the storage host cannot write"
 trap 'rm -f -- "$incoming"' EXIT
 { head -c "$length" >"$incoming" && sync -- "$incoming"; } || refuse "the storage host cannot write"
 [ "$(stat -c %s -- "$incoming")" = "$length" ] || refuse "the file is incomplete"
-[ -n "$action" ] || refuse "this is no file of a stream"
+[ -n "$action" ] || refuse "unknown path"
 exec 9<.
 flock 9 && "$action" && echo stored

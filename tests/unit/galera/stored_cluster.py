@@ -14,7 +14,7 @@ from nornir_stack.tasks.galera.backups import replay
 from nornir_stack.tasks.galera.backups.binlog_stream import RECEIVE_BINLOGS, STORAGE_HOST, STREAM_BINLOGS, TO_BUCKET
 from nornir_stack.tasks.galera.backups.catalog import READ_STORE, parse_manifest, parse_store
 from nornir_stack.tasks.galera.backups.choose_backup import choose_backup, plan_recovery
-from nornir_stack.tasks.galera.backups.encryption import DECRYPT, ENCRYPT, READ_PASSWORD, password_lines, stream_lines
+from nornir_stack.tasks.galera.backups.encryption import DECRYPT, ENCRYPT, READ_PASSWORD, mark_key, password_lines, stream_lines
 from nornir_stack.tasks.galera.backups.fetch import SEND_FILES, list_paths
 from nornir_stack.tasks.galera.backups.integrity import CHECK_ON_HOST, remove_damaged
 from nornir_stack.tasks.galera.backups.point_in_time import parse_target
@@ -103,7 +103,7 @@ class StoredCluster:
     def stream_to_bucket(self, access, password, secret_key, programs):
         """Let both members copy all their logs in one pass."""
         write_programs(programs, {"mariadb": f"printf 'wsrep_last_committed\\t{LAST_POSITION}\\n'", "sleep": "kill $PPID"})
-        lines = f"{stream_lines(password, LABEL)}{secret_key}\n"
+        lines = f"{stream_lines(password, LABEL)}{secret_key}\n{mark_key(password)}\n"
         for member, name in (("db1", "db1"), ("db2", "")):
             data = SAMPLES / "members" / member
             logs = sorted(log.name for log in data.iterdir())
