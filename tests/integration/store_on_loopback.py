@@ -350,6 +350,7 @@ def test_the_files_of_a_compute_node_come_back(cloud, monkeypatch, request, stor
     assert Path("/var/lib/nova/instances").resolve() == INSTANCES
     assert Path("/etc/nova/nova.conf").read_text() == Path(OLD_SYSTEM, "etc/nova/nova.conf").read_text() == "by hand\n"
     assert not Path(OLD_SYSTEM + SSH_CONFIG).exists()
+    assert Path(OLD_SYSTEM, "etc/ssh/ssh_host_ed25519_key").exists() == (store == "of 0.1.0")
 
 
 @pytest.fixture

@@ -21,6 +21,8 @@ DATABASE_FOLDER = f"{WORK}/databases"
 OLD_SYSTEM = "/var/backups/before-restore"
 _COPIES = f"{WORK}/copies"
 SYSTEM_PATHS = ("/etc", "/var/lib/ovn")  # a restore builds OVN's databases from those of Neutron
+# A new machine has its own keys. With these, the reader of a backup could pose as the host, even after a new secret.
+HOST_KEYS = ("/etc/ssh/ssh_host_*_key",)
 # Options of tar for the files of services. With the time of today, a service that runs already counts as older than its files, and
 # is restarted. The copies of Swift's databases go to the places of their originals.
 IN_PLACE = ("--touch", rf"--transform=s,^{_COPIES.lstrip('/')}/\(.\),\1,")
@@ -32,7 +34,7 @@ _UNPACK = read_script("unpack.sh")
 def save_files(task: Task, *, identity: Identity) -> None:
     """Send /etc and the files of this host's services to the store. On a storage node these include Swift's objects."""
     node, inventory = Node(task), task.nornir.inventory
-    _save(node, identity.tags(SYSTEM + node.name), SYSTEM_PATHS, description="save /etc")
+    _save(node, identity.tags(SYSTEM + node.name), SYSTEM_PATHS, left_out=HOST_KEYS, description="save /etc")
     files = service_files(inventory, task.host)
     if files.has_objects:
         node.change(sh(_COPY_DATABASES, _COPIES), description="copy Swift's databases", timeout=3600.0, idempotent=True)

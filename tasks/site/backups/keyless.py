@@ -12,7 +12,7 @@ from nornir_stack import Node, Run, Selector, bind, has_file, hosts, read_script
 from nornir_stack.tasks import system
 from nornir_stack.tasks.openstack.door import service_files
 from nornir_stack.tasks.site.backups.catalog import FILES, PACKED, SYSTEM, Identity, locate
-from nornir_stack.tasks.site.backups.files import IN_PLACE, OLD_SYSTEM, SYSTEM_PATHS, WORK, remove_work_folder
+from nornir_stack.tasks.site.backups.files import HOST_KEYS, IN_PLACE, OLD_SYSTEM, SYSTEM_PATHS, WORK, remove_work_folder
 from nornir_stack.tasks.site.backups.relay import copy_from
 from nornir_stack.tasks.site.backups.store import KEYLESS_HOSTS, SSH_FOLDER, run_restic
 from nornir_stack.tasks.storage.door import DAY_SECONDS
@@ -60,7 +60,7 @@ def pack_files(task: Task) -> None:
     """Write /etc and the files of this host's services to archives."""
     node = Node(task)
     for kind, paths in _saved_paths(node, node.name).items():
-        left_out = service_files(node.inventory, task.host).left_out if kind == FILES else ()
+        left_out = service_files(node.inventory, task.host).left_out if kind == FILES else HOST_KEYS
         pack = sh(_PACK, f"{_OUTGOING}/{_ARCHIVES[kind]}", "\n".join(left_out), *paths)
         node.change(pack, description=f"pack {_ARCHIVES[kind]}", timeout=DAY_SECONDS, idempotent=True)
 

@@ -82,7 +82,7 @@ def test_the_manager_saves_the_files_of_a_node(running, monkeypatch):
     assert [part for part in test_backup.saved_manifest(running).parts if "node" in part] == list(PACKED)
     assert running.site["host1"].commands("tar -x") == []
     system, files = (command.argv[5:] for command in running.site["node"].commands("tar -c"))
-    assert system == ("", "/etc", "/var/lib/ovn")
+    assert system == ("/etc/ssh/ssh_host_*_key", "/etc", "/var/lib/ovn")
     assert "/var/lib/nova/instances/_base" in files[0]
     assert files[1:] == ("/etc/nova", COMPUTE_ID, "/var/lib/nova/instances")
 
@@ -114,6 +114,14 @@ def test_no_task_sends_the_password_to_a_node(running):
 
     assert "must not get the password" in reasons(running.site.run(look, on=hosts("node")))
     assert_node_got_no_access(running)
+
+
+def test_no_backup_has_the_private_host_keys(running):
+    """A restore does not need them, and a new secret does not change them."""
+    assert reasons(running.site.run(site.backup())) == ""
+    for host in ("host1", "node"):
+        (command,) = [one for one in running.site[host].commands("") if "/etc" in one.argv]
+        assert "/etc/ssh/ssh_host_*_key" in command.argv
 
 
 @pytest.mark.parametrize(
