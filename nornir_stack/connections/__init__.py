@@ -30,6 +30,8 @@ _SLOW_SECONDS, _REPEAT_SECONDS = 2.0, 5.0
 _TRIAL_SECONDS = 20.0
 _JUMP = "ssh for other hosts"  # a second connection of the plugin `ssh`
 _TRIAL = "ssh to try a login"  # a third one
+DEVICE_TRIAL = "netmiko to try a login"
+_PLUGINS = {_JUMP: "ssh", _TRIAL: "ssh", DEVICE_TRIAL: "netmiko"}
 
 
 @dataclass
@@ -102,7 +104,7 @@ def _reopen(host: Host, name: str, config: Config, extras: Mapping[str, Any]) ->
 
 def _connect(host: Host, name: str, config: Config, extras: Mapping[str, Any], lock: tuple[str, str]) -> Any:
     """Open a connection. Unlike `Host.open_connection`, acquire the lock before other threads can see the connection."""
-    kind = "ssh" if name in {_JUMP, _TRIAL} else name
+    kind = _PLUGINS.get(name, name)
     plugin = ConnectionPluginRegister.get_plugin(kind)()
     login = login_parameters(host, kind)
     hide_passwords(login)

@@ -1,17 +1,19 @@
 """Network devices with a prompt, such as routers and switches, through netmiko. Servers use `ssh`, which has exit codes."""
 
+import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from ipaddress import ip_address
 from typing import Any
 from weakref import WeakSet
 
 from nornir.core.configuration import Config
-from nornir.core.exceptions import PluginNotRegistered
+from nornir.core.exceptions import ConnectionNotOpen, PluginNotRegistered
 from nornir.core.inventory import Host
 lazy from netmiko.exceptions import NetmikoBaseException, ReadTimeout
 
-from nornir_stack.connections import get_connection, login_parameters
+from nornir_stack.connections import DEVICE_TRIAL, get_connection, login_parameters
 from nornir_stack.connections.client import Client
 from nornir_stack.connections.device_answers import change_error, read_error
 from nornir_stack.connections.ssh_errors import explain_network, reason_of
@@ -26,6 +28,7 @@ from nornir_stack.errors import (
 )
 from nornir_stack.secret import Secret
 from nornir_stack.text import first_line
+lazy from nornir_stack.value_parsers import AnyAddress
 
 _CONNECT_SECONDS = 10  # netmiko's default of conn_timeout
 _ANSWER_SECONDS = 60.0
@@ -34,10 +37,11 @@ _EXTRA = (
     "Network devices need more packages. Run scripts/install netmiko in the checkout, or in a virtual environment"
     " pip install 'nornir-stack[netmiko]'."
 )
+_QUESTION = r"Proceed ?\?"
 _READY: WeakSet[Any] = WeakSet()
 
 
-def get_device(host: Host, config: Config) -> DeviceConnection:
+def get_device(host: Host, config: Config, name: str = "netmiko") -> DeviceConnection:
     """Return the connection to a network device.
 
     The host's `platform` is netmiko's device type, or nornir-netmiko's name for it. The host key is always checked, with the
@@ -53,7 +57,7 @@ def get_device(host: Host, config: Config) -> DeviceConnection:
     if not (login["hostname"] or extras.get("host") or extras.get("ip")):
         raise UsageError("The connection 'netmiko' needs a hostname.")
     try:
-        return DeviceConnection(host.name, _wait_for_prompt(get_connection(host, "netmiko", config, **_strict_options(host))))
+        return DeviceConnection(host.name, _wait_for_prompt(get_connection(host, name, config, **_strict_options(host))))
     except PluginNotRegistered:
         raise UsageError(_EXTRA) from None
     except NetmikoAuthenticationException as error:
@@ -65,6 +69,17 @@ def get_device(host: Host, config: Config) -> DeviceConnection:
             text = explain_network(cause, extras.get("conn_timeout", _CONNECT_SECONDS))
             raise ConnectError(f"{host.name}: {text}", reason_of(cause)) from None
         raise ConnectError(f"{host.name}: {first_line(error)}") from None
+
+
+def try_device_login(host: Host, config: Config) -> None:
+    """Log in once more, next to the open connection. Raise ConnectError if that fails."""
+    try:
+        get_device(host, config, DEVICE_TRIAL)
+    except (NetmikoBaseException, ValueError) as error:  # netmiko found no prompt
+        raise ConnectError(f"{host.name}: {first_line(error)}") from None
+    finally:
+        with suppress(ConnectionNotOpen):
+            host.close_connection(DEVICE_TRIAL)
 
 
 def _find_network_error(error: Exception) -> OSError | None:
@@ -117,6 +132,30 @@ class DeviceConnection:
             with suppress(Exception):
                 self._link.disconnect()
 
+    def execute(self, lines: Sequence[str], *, timeout: float | None = None) -> str:
+        """Send commands in the current mode, which they may change. Answer "Proceed?" with yes."""
+        seconds = _limit(timeout)
+        return "".join(self._call(line, partial(self._execute, line, seconds), seconds) for line in lines)
+
+    def _execute(self, line: str, seconds: float) -> str:
+        prompt = rf"{re.escape(self._link.base_prompt)}.*[#>$]"
+        send = partial(self._link.send_command, read_timeout=seconds, strip_prompt=False)
+        answer = str(send(line, expect_string=f"{prompt}|{_QUESTION}"))
+        if re.search(_QUESTION, answer):
+            answer += send("y", expect_string=prompt, cmd_verify=False)
+        if error := change_error(answer):
+            self._leave_configuration_mode()
+            raise DeviceError(self._name, line, error)
+        return answer
+
+    def read_addresses(self) -> tuple[AnyAddress, AnyAddress] | None:
+        """Return the addresses of this machine and of the device in the connection. Return None behind a proxy."""
+        try:
+            own = self._link.remote_conn.get_transport().sock
+            return ip_address(own.getsockname()[0]), ip_address(own.getpeername()[0])
+        except AttributeError:  # a ProxyCommand, or a console
+            return None
+
     def save(self, command: str) -> str:
         """Save the configuration by the device's own command (`write memory`)."""
         output = str(self._call(command, lambda: self._link.save_config(cmd=command)))
@@ -128,6 +167,8 @@ class DeviceConnection:
         try:
             return function()
         except ReadTimeout:
+            with suppress(Exception):
+                self._link.disconnect()  # the next command would take a late answer for its own
             raise TimedOutError(f"{self._name}: no prompt within {timeout:.3g} s after: {description}") from None
         except (NetmikoBaseException, OSError, EOFError) as error:
             with suppress(Exception):
@@ -192,6 +233,18 @@ class DeviceClient(Client["DeviceConnection"]):
             diff=f"--- configuration\n+++ configuration\n{shown}\n",
             idempotent=idempotent,
         )
+
+    def execute(self, lines: Sequence[str]) -> str | None:
+        """Like `change`, but in the current mode, as for `configure confirm`. Answer "Proceed?" with yes."""
+        return self._change("; ".join(lines), lambda device, timeout: device.execute(lines, timeout=timeout), idempotent=True)
+
+    def try_new_login(self) -> None:
+        """Log in once more. Raise ConnectError if that fails."""
+        self._gate.read("a new login", lambda: try_device_login(self._host, self._config))
+
+    def read_addresses(self) -> tuple[AnyAddress, AnyAddress] | None:
+        """Return this machine's and the device's address in the connection, or None behind a proxy."""
+        return self._read("the addresses of the connection", lambda device, _: device.read_addresses())
 
     def save(self, command: str) -> str | None:
         """Save the device's configuration, so that a reboot keeps it, by the device's own command (`write memory`)."""

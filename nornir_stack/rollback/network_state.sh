@@ -22,9 +22,11 @@ list_addresses() {
         -e 's/ +/ /g' -e 's/ +$//'
 }
 
+# FRR's static routes have the protocol 196, which its package names `static`. Only FRR can restore them.
 list_routes() {
     ip -o "$1" route show table all | sed -E -e '/^(local|broadcast|multicast|anycast) /d' -e '/^ff00::\/8 /d' \
-        -e '/ proto (ra|bgp|ospf|isis|rip|babel|eigrp|zebra|bird) /d' -e '/ expires /d' -e 's/[\\\t]/ /g' \
+        -e '/ proto (ra|bgp|ospf|isis|rip|babel|eigrp|zebra|bird|196) /d' -e '/ nhid .* proto static .*metric 20\b/d' \
+        -e '/ expires /d' -e 's/[\\\t]/ /g' \
         -e 's/ (linkdown|dead|offload|trap|rt_offload|rt_trap)\b//g' -e 's/ +/ /g' -e 's/ +$//'
 }
 

@@ -1,18 +1,21 @@
-"""FRR as the upstream router, reached by netmiko: a static route is added, read, kept, replaced and removed."""
+"""FRR as the upstream router, reached by netmiko or by a shell: a static route is added, kept, replaced, removed and rolled back."""
 
 from __future__ import annotations
 
+from ipaddress import IPv4Network
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 from nornir.core.inventory import ConnectionOptions
 from nornir_netmiko import netmiko_multiline
 
-from nornir_stack import DeviceClient, Node
+from nornir_stack import DeviceClient, Node, RefusedError
 from nornir_stack.chains.chain import Chain
 from nornir_stack.execution.chain_parts import Stage
 from nornir_stack.results.status import Status
 from nornir_stack.selection.selectors import role
+from nornir_stack.tasks.networking.router import command_line, frr_host
 from nornir_stack.tasks.networking.static_routes import static_routes
 from tests.integration.conftest import nornir
 
@@ -52,19 +55,27 @@ def inside(lab: Lab, script: str) -> str:
 
 
 def run(
-    lab: Lab, mode: str, *, hop: str = "203.0.113.10", dry_run: bool = False, task: Any = static_routes
+    lab: Lab,
+    mode: str,
+    *,
+    hop: str = "203.0.113.10",
+    dry_run: bool = False,
+    task: Any = static_routes,
+    cidr: str = "111.0.0.0/28",
+    by_shell: bool = False,
 ) -> tuple[Report, TaskReport]:
-    network = {"cidr": "111.0.0.0/28", "kind": "public", "gateway": "111.0.0.1"}
+    network = {"cidr": cidr, "kind": "public", "gateway": str(IPv4Network(cidr)[1])}
     uplink = {"mode": mode, "interface": "peth0", "bridge": "virbr2", "next_hop": hop}
     data: dict[str, dict[str, Any]] = {
         "defaults": {"networks": {"external": network}},
         "hypervisor": {"uplinks": {"networks": {"external": uplink}}},
-        "router": {"router": {"dialect": "frr"}, "connection": "netmiko"},
+        "router": {"router": {"dialect": "frr"}},
     }
+    if not by_shell:
+        data["router"]["connection"] = "netmiko"
     # the same host also stands for the hypervisor, which this task does not contact
     with nornir(lab, {"router": ["rt1"], "hypervisor": ["rt1"]}, data) as nr:
         host = nr.inventory.hosts["rt1"]
-        host.username, host.platform = "admin", "cisco_ios"
         state = lab.spec.state
         extras = {
             "use_keys": True,
@@ -72,7 +83,7 @@ def run(
             "alt_key_file": str(state / "known_hosts"),
             "allow_agent": False,
         }
-        host.connection_options["netmiko"] = ConnectionOptions(None, None, None, None, None, extras)
+        host.connection_options["netmiko"] = ConnectionOptions(None, None, "admin", None, "cisco_ios", extras)
         report = Chain("trial", Stage("route", [task], role("router"))).run(nr, dry_run=dry_run)
     return report, report.stage("route").host("rt1").tasks[0]
 
@@ -126,6 +137,44 @@ def test_a_gateway_that_the_router_does_not_reach(lab: Lab) -> None:
     assert "The router has its former routes again, and nothing was saved" in told.error
     assert report.exit_code == 1
     assert inside(lab, looks) == before
+
+
+def test_the_next_run_saves_the_route_of_a_killed_one(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    """vtysh cannot show what is saved."""
+    with monkeypatch.context() as killed:
+        killed.setattr(command_line.RouterCli, "_save", Mock(side_effect=RefusedError("killed")))
+        assert "killed" in run(lab, "routed", hop="203.0.113.12")[1].error
+    assert "203.0.113.12" not in inside(lab, f"cat {FRR}")
+    report, told = run(lab, "routed", hop="203.0.113.12")
+    assert report.ok, told.error
+    assert inside(lab, f"grep -e 111.0.0.0 -e unsaved {FRR}") == "ip route 111.0.0.0/28 203.0.113.12"
+    assert run(lab, "routed", hop="203.0.113.12")[0].changed == ()
+
+
+def test_a_route_that_locks_us_out(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The route takes the address of this machine. Without a shell it is refused, and with a shell the host undoes it."""
+    monkeypatch.setattr(frr_host, "ROLLBACK_SECONDS", 20)
+    ours = f"{lab.spec.network[0]}/30"
+    looks = f"ip route show {ours}; vtysh -c 'show running-config'; cat {FRR}"
+    before = inside(lab, looks)
+    assert "could cut this connection, because this machine has the address" in run(lab, "routed", cidr=ours)[1].error
+    assert "the network change was rolled back" in run(lab, "routed", cidr=ours, by_shell=True)[1].error
+    assert inside(lab, looks) == before
+
+
+def test_with_a_shell_a_route_is_saved_or_the_old_one_comes_back(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(frr_host, "ROLLBACK_SECONDS", 30)
+    assert run(lab, "routed", hop="203.0.113.13", by_shell=True, dry_run=True)[0].exit_code == 3
+    report, told = run(lab, "routed", hop="203.0.113.13", by_shell=True)
+    assert report.ok, told.error
+    assert inside(lab, f"grep -e 111.0.0.0 -e unsaved {FRR}") == "ip route 111.0.0.0/28 203.0.113.13"
+    assert run(lab, "routed", hop="203.0.113.13", by_shell=True)[0].changed == ()
+
+    looks = f"vtysh -c 'show running-config'; cat {FRR}"
+    before = inside(lab, looks)
+    assert "the network change was rolled back" in run(lab, "routed", hop="192.0.2.9", by_shell=True)[1].error
+    assert inside(lab, looks) == before
+    assert "via 203.0.113.13" in inside(lab, "ip route show 111.0.0.0/28")
 
 
 def test_a_rejected_line_fails_the_run(lab: Lab) -> None:

@@ -32,6 +32,9 @@ dangerous:
   tasks/networking/services.py:
     danger: Stops network managers and firewalld.
     tests: [tests/unit/networking/test_services.py]
-  tasks/networking/static_routes.py:
+  tasks/networking/router/command_line.py:
     danger: Deletes routes of the upstream router, and overwrites its saved configuration.
+    tests: [tests/unit/networking/test_static_routes.py]
+  tasks/networking/router/frr_host.py:
+    danger: Deletes routes of FRR, and overwrites its saved configuration.
     tests: [tests/unit/networking/test_static_routes.py]

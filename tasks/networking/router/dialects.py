@@ -1,12 +1,15 @@
 """Command lines of routers for static routes: what to send, and how to read what they show.
 
 Sources: Cisco IOS Command Reference (ip route, show ip route), VyOS user guide (protocols static), FRR user guide (STATIC).
+For the timers: Cisco's chapter "Configuration Rollback Confirmed Change", and config_mgmt.py of vyos-1x.
 """
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, ip_address, ip_network
+
+TIMER_MINUTES = 3  # for a slow router to show its configuration several times, and for a new login
 
 _ADDRESS = r"\d+\.\d+\.\d+\.\d+"
 _ACTIVE = re.compile(rf"^S\S*\s+({_ADDRESS})(?:/\d+)?\s.*?\bvia ({_ADDRESS})", re.MULTILINE)
@@ -23,6 +26,20 @@ class StaticRoute:
         return f"{self.target} via {self.via}"
 
 
+@dataclass(frozen=True, kw_only=True)
+class RouterTimer:
+    """The commands with which a router undoes a change that is not confirmed."""
+
+    start: tuple[str, ...] = ()  # before the change
+    commit: tuple[str, ...] = ()  # after the change, instead of the dialect's own
+    confirm: tuple[str, ...]
+    show_running: str
+    running_pattern: str
+    show_ready: str = ""  # '' if the timer needs no preparation
+    ready_pattern: str = ""
+    may_reboot: bool = False  # then it is worse than an unsaved route, and only for changes that can cut the connection
+
+
 @dataclass(frozen=True)
 class RouterDialect:
     """The commands of a router."""
@@ -33,8 +50,11 @@ class RouterDialect:
     add: Callable[[StaticRoute], str]
     remove: Callable[[StaticRoute], str]
     route_pattern: str  # a route in the output of `show`: network, mask if it is separate, gateway
-    finish: tuple[str, ...] = ()  # commands at the end of a change
-    show_saved: str = ""  # prints the saved static routes; '' if no command does
+    commit: tuple[str, ...] = ()  # commands at the end of a change
+    show_saved: str = ""  # prints the saved static routes
+    unsaved_mark: str = ""  # if no command does: a line without effect that the configuration has until a change is saved
+    timer: RouterTimer | None = None
+    timer_advice: str = ""  # how to get one
     saves_in_configuration_mode: bool = False
 
     def parse(self, text: str) -> Iterator[StaticRoute]:
@@ -44,7 +64,7 @@ class RouterDialect:
 
     def lines(self, add: Sequence[StaticRoute], remove: Sequence[StaticRoute]) -> list[str]:
         """Return the lines for configuration mode. New routes come first, so that a replaced route leaves no gap."""
-        return [*map(self.add, add), *map(self.remove, remove), *self.finish]
+        return [*map(self.add, add), *map(self.remove, remove)]
 
 
 def _ios(route: StaticRoute) -> str:
@@ -64,6 +84,15 @@ DIALECTS: Mapping[str, RouterDialect] = {
         remove=lambda route: f"no {_ios(route)}",
         route_pattern=rf"^\s*ip route ({_ADDRESS}) ({_ADDRESS}) ({_ADDRESS})",
         show_saved="show startup-config | include ^ip route",
+        timer=RouterTimer(
+            start=(f"configure terminal revert timer {TIMER_MINUTES}", "end"),
+            confirm=("configure confirm",),
+            show_running="show archive config rollback timer",
+            running_pattern="Timer value",
+            show_ready="show archive",
+            ready_pattern=r"next archive file will be named \w",
+        ),
+        timer_advice="Give the router a configuration archive (`archive`, then `path flash:archive`)",
     ),
     "frr": RouterDialect(
         show="show running-config",
@@ -72,6 +101,8 @@ DIALECTS: Mapping[str, RouterDialect] = {
         add=_frr,
         remove=lambda route: f"no {_frr(route)}",
         route_pattern=rf"^\s*ip route (\d\S*/\d+) ({_ADDRESS})",
+        unsaved_mark="ip prefix-list nornir-stack-unsaved seq 5 deny any",  # `show startup-config` of vtysh prints nothing
+        timer_advice="Log in with a shell as root or with sudo, and remove 'connection: netmiko' from the inventory",
     ),
     "vyos": RouterDialect(
         show='show configuration commands | match "protocols static route"',
@@ -81,7 +112,16 @@ DIALECTS: Mapping[str, RouterDialect] = {
         remove=lambda route: f"delete protocols static route {route.target} next-hop {route.via}",
         # Some releases print quotes.
         route_pattern=rf"^\s*set protocols static route '?(\d\S*/\d+?)'? next-hop '?({_ADDRESS})'?",
-        finish=("commit", "exit"),
+        commit=("commit", "exit"),
+        show_saved='vyos-config-to-commands /config/config.boot | grep "protocols static route"',
+        timer=RouterTimer(
+            commit=(f"commit-confirm {TIMER_MINUTES}", "exit"),
+            confirm=("configure", "confirm", "exit"),
+            # Releases before 1.4 have a job of `at` instead of the unit.
+            show_running="systemctl is-active commit-confirm.timer; ls /var/run/confirm.job",
+            running_pattern=r"^(active|/var/run/confirm\.job)\s*$",
+            may_reboot=True,
+        ),
         saves_in_configuration_mode=True,
     ),
 }
@@ -94,6 +134,12 @@ def parse_active_routes(text: str) -> set[tuple[IPv4Address, IPv4Address]]:
     """
     direct = "\n".join(line for line in text.splitlines() if "(recursive)" not in line)
     return {(IPv4Address(first), IPv4Address(via)) for first, via in _ACTIVE.findall(direct)}
+
+
+def parse_connected_network(text: str) -> IPv4Network | None:
+    """Return the network in the output of `show ip route ADDRESS`, if the router has a link in it."""
+    found = re.search(rf'Routing entry for ({_ADDRESS}/\d+)\s+Known via "connected"', text)
+    return IPv4Network(found[1]) if found else None
 
 
 def plan_static_routes(

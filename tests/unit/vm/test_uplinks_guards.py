@@ -351,7 +351,7 @@ def test_routers_without_a_shell_change_one_after_the_other(site: Site, monkeypa
     for name in site.nr.inventory.hosts:
         Kernel(site[name])
     for name in ("gate", "gate2"):
-        site.nr.inventory.hosts[name].data["router"] = {"dialect": "frr"}
+        site.nr.inventory.hosts[name].data["router"] = {"dialect": "cisco"}
     open_router = Mock(side_effect=RefusedError("The router refuses."))
     monkeypatch.setattr(import_module("nornir_stack.tasks.networking.static_routes"), "RouterCli", open_router)
     assert "The router refuses." in reasons(site.run(deploy_uplinks()))
