@@ -3,7 +3,7 @@
 # $5: a folder for temporary files.
 set -e
 umask 077
-[ -d "$5" ] || mkdir -p -m 755 -- "$5"
+[ -d "$5" ] || install -d -m 755 -- "$5"
 work=$(mktemp -d -- "$5/unpack.XXXXXX")
 trap 'rm -rf -- "$work"' EXIT
 trap 'exit 143' TERM INT HUP

@@ -1,7 +1,7 @@
 """Encrypt the archives that leave their host, so that the storage host cannot read them.
 
 Each archive has its own key, which derives from the secret, the name of the host and the SHA-256 of the content. So a host learns
-only the keys of its own archives. And nobody can forge one without the secret, because other content would need another key.
+only the keys for its archives. And a forger needs the secret, because other content would need another key.
 """
 
 import shlex

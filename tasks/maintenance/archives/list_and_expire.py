@@ -113,7 +113,7 @@ def inspect_archives(task: Task) -> Result[ArchiveStatus]:
 
 
 def inspect_files(node: Node, paths: Sequence[str]) -> list[ArchiveContent | None]:
-    """Read archives completely. None stands for a damaged one. Raise LaterFormatError if a later release wrote one."""
+    """Read archives completely. A damaged one gives None. Raise LaterFormatError if a later release wrote one."""
     lines = node.read(sh(_INSPECT, *paths, label="read the archives"), timeout=READ_SECONDS).lines if paths else []
     contents: list[ArchiveContent | None] = []
     for path, line in zip(paths, lines, strict=True):
