@@ -36,6 +36,7 @@ FIREWALL_ROLLBACK_SECONDS = 120.0  # in which a new login must confirm the rules
 # Percent of Ceph's usable space that Cinder may promise, and as many for the disks of instances. Neither knows what the other has
 # promised. The rest is for images.
 CEPH_SHARE = 45
+VOLUME_WAIT_SECONDS = 300  # a booting compute node waits for the storage hosts of its volumes, and all its instances with it
 CONVERT = "For a cloud that runs without virtual IPs, run site.convert_cloud."
 
 

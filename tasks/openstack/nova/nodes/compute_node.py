@@ -20,6 +20,7 @@ from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.nova.nodes.guest_volumes import ignore_guest_volumes
 from nornir_stack.tasks.openstack.nova.nodes.migration_access import migration_access
 from nornir_stack.tasks.openstack.nova.nodes.reserved_memory import memory_to_reserve
+from nornir_stack.tasks.openstack.nova.nodes.wait_for_volumes import wait_for_volumes_at_boot
 from nornir_stack.tasks.openstack.security.install_certificates import write_qemu_certificates
 from nornir_stack.tasks.openstack.services import ceilometer, neutron, nova
 from nornir_stack.tasks.openstack.services.service_definition import Files
@@ -84,6 +85,7 @@ def compute_node(task: Task) -> None:
     if topology.uses_iscsi:
         node.run_task(initiator)
         ignore_guest_volumes(node)
+        wait_for_volumes_at_boot(node)
     present = read_text(node, nova.NOVA_CONF)
     has_reserve = get_values(with_declared_text(task.host, nova.NOVA_CONF, present), "DEFAULT", "reserved_host_memory_mb")
     reserved = 0 if has_reserve else memory_to_reserve(node)

@@ -17,6 +17,7 @@ from nornir_stack.tasks.keys.certificate_authority import certificate_names
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.nodes.guest_volumes import LVM_FILE, RULE_FILE
 from nornir_stack.tasks.openstack.nova.nodes.migration_access import FOLDER, migration_access
+from nornir_stack.tasks.openstack.nova.nodes.wait_for_volumes import UNIT as WAIT_UNIT
 from nornir_stack.tasks.openstack.security.install_certificates import RABBITMQ_CERTIFICATE, write_rabbitmq_certificates
 from nornir_stack.tasks.openstack.services.nova import COMPUTE_CONF, NOVA_CONF, RESUME
 from nornir_stack.tasks.system.systemd.services import restart_service
@@ -294,10 +295,12 @@ def test_a_node_ignores_the_volume_groups_of_guests(scripted: Script, has_filter
     """A second filter would replace that of the operator."""
     roles = {"controller": ["c1"], "compute": ["n1"], "storage": ["s1"]}
     site = scripted(cloud_fleet(roles, {"s1": {"cinder": {"volume_group": "volumes"}}}))
-    script_compute_node(site["n1"], "nova-compute", "iscsid")
+    units = script_compute_node(site["n1"], "nova-compute", "iscsid")
     site["n1"].files |= {"/etc/iscsi/initiatorname.iscsi": "InitiatorName=iqn.n1\n", LVM_FILE: "local {\n}\n"}
     site["n1"].answer("look for a filter of LVM", Reply(exit_code=0 if has_filter else 5))
+    assert reasons(site.run(compute_node, on=N1, dry_run=True)) == ""
     assert reasons(site.run(compute_node, on=N1)) == ""
+    assert (WAIT_UNIT in units.enabled, WAIT_UNIT in units.running) == (True, False)
     assert 'ENV{ID_FS_TYPE}=""' in site["n1"].files[RULE_FILE]
     assert site["n1"].files[LVM_FILE].count("global_filter") == (0 if has_filter else 1)
     assert site.run(compute_node, on=N1).changed == ()
