@@ -46,6 +46,7 @@ lazy from nornir_stack.tasks.openstack.upkeep.maintenance_hooks import CLOUD_UPK
 lazy from nornir_stack.tasks.openstack.upkeep.instance_history import list_stopped_again
 lazy from nornir_stack.tasks.openstack.mariadb.replace_ca import replace_database_authority
 lazy from nornir_stack.tasks.openstack.upkeep.new_secret import check_secret_change
+lazy from nornir_stack.tasks.openstack.upkeep.old_passwords import remove_old_passwords
 lazy from nornir_stack.tasks.openstack.upkeep.probe_resources import probe_cloud
 lazy from nornir_stack.tasks.openstack.upkeep.purge import PURGE_HOSTS, purge_rows
 lazy from nornir_stack.tasks.openstack.upkeep.repair_units import repair_units

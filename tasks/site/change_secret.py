@@ -30,8 +30,10 @@ from nornir_stack.tasks.openstack.door import (
     check_secret_change,
     cloud_secret,
     get_topology,
+    remove_old_passwords,
     replace_database_authority,
 )
+from nornir_stack.tasks.site.backups.files import OLD_SYSTEM
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
 
 _FOLLOWERS = frozenset(
@@ -85,6 +87,7 @@ def change_secret(run: Run) -> None:
         run.include(change_ceph_keys())
     change.apply(run)
     renew_store_access(run)
+    remove_old_passwords(run, OLD_SYSTEM)
     run.stage("old secret", [remove_old_secret], CLOUD)
     if is_continued:
         run.warn([_CONTINUED])

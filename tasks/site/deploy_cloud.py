@@ -14,7 +14,9 @@ from nornir_stack.tasks.openstack.door import (
     prepare_cloud,
     prepare_cloud_hosts,
     refuse_lost_controllers,
+    remove_old_passwords,
 )
+from nornir_stack.tasks.site.backups.files import OLD_SYSTEM
 from nornir_stack.tasks.site.backups.store_access import renew_store_access
 from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, deploy_machines
 
@@ -39,6 +41,7 @@ def deploy_cloud(run: Run, *, confirm: str = "") -> None:
     deploy_storage(run, confirm)
     deploy_services(run)
     renew_store_access(run)
+    remove_old_passwords(run, OLD_SYSTEM)
     finish_cloud(run)
 
 

@@ -16,6 +16,7 @@ from nornir_stack.tasks.openstack.door import (
     deploy_declared_services,
     finish_restore,
     get_topology,
+    remove_old_passwords,
 )
 from nornir_stack.tasks.site.backups.catalog import (
     DATABASES,
@@ -114,6 +115,7 @@ def restore(run: Run, *, backup: str = "", confirm: str = "") -> None:
         _restore_data(run, states, chosen, manifest)
     deploy_declared_services(run)
     _check_resources(run, manifest)
+    remove_old_passwords(run, OLD_SYSTEM)
     run.stage("mark as complete", [unmark_restore], SAVED_HOSTS)
     run.conclude(f"The cloud is restored from the backup {chosen.label}. Run site.backup when you have checked it.")
 

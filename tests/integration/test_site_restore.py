@@ -521,6 +521,7 @@ def test_a_new_secret(cloud: Cloud) -> None:
     old_database_ca = enter(cloud.lab, "control1", read_database_ca)
 
     began = time.monotonic()
+    enter(cloud.lab, "control1", "echo '# by hand' >>/etc/nova/nova.conf")  # so the host keeps a copy of the file
     enter(cloud.lab, "control1", "systemctl mask --runtime nova-scheduler")
     assert not cloud.run(site.change_secret()).ok
     enter(cloud.lab, "control1", "systemctl unmask --runtime nova-scheduler")
@@ -532,6 +533,8 @@ def test_a_new_secret(cloud: Cloud) -> None:
     assert int(enter(cloud.lab, "control1", read_time)) > interrupted
     measured(f"a new secret, in two runs: {time.monotonic() - began:.0f} s")
 
+    copies = enter(cloud.lab, "control1", "cat /var/lib/nornir-stack/replaced/etc/nova/nova.conf.*")
+    assert ("# by hand" in copies, "REMOVED-OLD-PASSWORD" in copies, old_password in copies) == (True, True, False)
     assert [can_log_in(cloud, "nova", secret) for secret in (old_password, new_password)] == [False, True]
     assert (cloud.folder / "access/ca.pem").read_text() != old_authority
     assert old_database_ca not in enter(cloud.lab, "control1", read_database_ca)

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from nornir_stack import Secret
-from nornir_stack.tasks.keys.door import derive_from_secret, derive_lasting
+from nornir_stack.tasks.keys.door import derive_all, derive_from_secret, derive_lasting
 from nornir_stack.tasks.openstack.services.account_names import MESSAGES_USER, PRIVATE_VHOST
 from nornir_stack.tasks.openstack.settings import CinderSettings, HttpsCertificate
 
@@ -210,6 +210,11 @@ class TopologyValues:
 def derive_password(secret: Secret, purpose: str) -> Secret:
     """Return the password for a purpose from the secret of a cloud."""
     return Secret(literal=derive_from_secret(secret, purpose).hex()[:32])
+
+
+def earlier_passwords(secret: Secret, purpose: str) -> list[str]:
+    """Return the passwords that the predecessors of the secret had for a purpose."""
+    return [digest.hex()[:32] for digest in derive_all(secret, purpose)[:-1]]
 
 
 def lasting_password(secret: Secret, purpose: str) -> Secret:

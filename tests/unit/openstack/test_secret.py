@@ -88,6 +88,8 @@ def site(scripted: Script, tmp_path: Path) -> Site:
     site.changes.clear()
     site["control1"].answer("read Keystone's keys", "100\n0 90 staged\n1 90 primary\n")
     site["host1"].answer("read the monitor", IN_QUORUM)
+    for name in ("control1", "host1"):
+        site[name].answer("look for old passwords")
     return site
 
 
@@ -168,6 +170,13 @@ def test_an_interrupted_change_continues_with_the_same_secret(
     assert [file.name for file in master.parent.glob("*master*")] == ["master"]
     assert master.stat().st_mode & 0o777 == 0o600
     assert master.read_text().strip() not in report.to_json()
+
+
+def test_a_change_removes_the_old_passwords_from_copies(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    Deployment(monkeypatch)
+    site["host1"].answer("look for old passwords", get_topology(site.nr.inventory).password("messages").reveal())
+    assert reasons(site.run(change_secret())) == ""
+    assert "host1: remove 1 old passwords from /var/lib/nornir-stack/replaced, /var/backups/before-restore" in site.changes
 
 
 def test_the_time_of_a_secret_is_the_end_of_its_change(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
