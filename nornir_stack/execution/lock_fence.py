@@ -12,7 +12,7 @@ from nornir.core.inventory import Host
 
 from nornir_stack.connections import get_open_shell, get_shell
 from nornir_stack.connections.shell.locks import EXPIRY_SECONDS
-from nornir_stack.errors import ConnectError
+from nornir_stack.errors import ConnectError, TimedOutError
 from nornir_stack.lock_held_error import LockedError, LockLostError
 from nornir_stack.selection.selectors import has_shell
 
@@ -26,7 +26,7 @@ class LockFence:
     """Watches over the locks that one run has on other machines."""
 
     def __init__(self) -> None:
-        self._hosts: dict[str, Host] = {}
+        self._hosts: dict[str, Host] = {}  # whose lock a connection of this process has had
         self._mutex = threading.Lock()
         self._closed = threading.Event()
         self._ticker: threading.Thread | None = None
@@ -36,9 +36,10 @@ class LockFence:
 
     def add(self, hosts: Iterable[Host]) -> None:
         """Note that the run has locked these hosts."""
+        remote = [host for host in hosts if has_shell(host) and host.get("connection") != "local"]
         with self._mutex:
-            self._hosts |= {host.name: host for host in hosts if has_shell(host) and host.get("connection") != "local"}
-            if self._hosts and self._ticker is None:
+            self._hosts |= {host.name: host for host in remote if get_open_shell(host)}
+            if remote and self._ticker is None:
                 self._ticked_at = time.clock_gettime(_CLOCK)
                 self._ticker = threading.Thread(target=self._tick_until_closed, name="nornir-stack fence", daemon=True)
                 self._ticker.start()
@@ -55,7 +56,7 @@ class LockFence:
         for host in self._list_hosts_to_ask():
             try:
                 get_shell(host, config)  # a new connection acquires the lock first
-            except ConnectError:
+            except ConnectError, TimedOutError:  # it may be booting
                 continue
             except LockedError as refusal:
                 self._refusal = refusal
@@ -69,16 +70,15 @@ class LockFence:
             self._ticker.join()
 
     def _list_hosts_to_ask(self) -> list[Host]:
-        """List some hosts if all connections were lost, as when the network of this machine was away."""
-        lost = []
+        """List some hosts if all connections were lost, as when the network of this machine was away.
+
+        After a failed attempt to connect again, a host has no shell at all.
+        """
         with self._mutex:
-            for host in self._hosts.values():
-                shell = get_open_shell(host)
-                if shell and shell.alive:
-                    return []
-                if shell:
-                    lost.append(host)
-        return lost[:_HOSTS_TO_ASK]
+            hosts = list(self._hosts.values())
+        if any(shell and shell.alive for shell in map(get_open_shell, hosts)):
+            return []
+        return hosts[:_HOSTS_TO_ASK]
 
     def _tick_until_closed(self) -> None:
         while not self._closed.wait(_TICK_SECONDS):

@@ -184,8 +184,9 @@ def test_a_local_shell_never_ends_the_login_of_the_operator(nr: Nornir, proxy: P
     assert not list(tmp_path.glob("l.expired.*"))
 
 
-def test_after_a_long_outage_a_run_does_not_change_an_api_either(nr: Nornir, proxy: Proxy) -> None:
-    """Such a change does not pass the shell that has the lock."""
+@pytest.mark.parametrize("has_tried", [False, True])
+def test_after_a_long_outage_a_run_does_not_change_an_api_either(nr: Nornir, proxy: Proxy, *, has_tried: bool) -> None:
+    """Such a change does not pass the shell that has the lock. The task may have tried in vain to connect again."""
     sent = []
 
     def change_api(task: Task) -> None:
@@ -193,6 +194,9 @@ def test_after_a_long_outage_a_run_does_not_change_an_api_either(nr: Nornir, pro
         proxy.go_silent()
         until(can_bob_lock, 20)
         until(lambda: not shell.alive)
+        if has_tried:
+            with suppress(LockLostError):
+                get_shell(task.host, nr.config)
         for _ in range(2):
             with suppress(LockLostError):
                 Node(task).gate.change("delete an instance", lambda: sent.append("deleted"))
