@@ -29,7 +29,12 @@ from nornir_stack.notifications.mail_and_chat import ping
 from nornir_stack.notifications.problems import Problems
 from nornir_stack.notifications.when_to_send import add_to_outage, alert, deliver, has_new_problems, only_repeats
 from nornir_stack.scheduler.jobs_and_times import Job, Step, backup_place_problems, fitting_jobs
-from nornir_stack.scheduler.requirements import archive_place_problems, receiver_problems, secret_problems
+from nornir_stack.scheduler.requirements import (
+    archive_place_problems,
+    archive_secret_problems,
+    receiver_problems,
+    secret_problems,
+)
 from nornir_stack.scheduler.systemd_and_cron import (
     CRONTABS,
     UNITS,
@@ -96,7 +101,11 @@ def _warn_without_cron(schedule: Schedule) -> None:
 
 
 def _place_problems(inventory: Inventory, settings: ScheduleData) -> list[str]:
-    return [*backup_place_problems(inventory, settings), *archive_place_problems(inventory)]
+    return [
+        *backup_place_problems(inventory, settings),
+        *archive_place_problems(inventory),
+        *archive_secret_problems(inventory),
+    ]
 
 
 def _login_problems(schedule: Schedule, inventory: Inventory) -> list[str]:

@@ -8,7 +8,7 @@ from nornir.core.inventory import Host, Inventory
 from nornir_stack.inventory.declared_secrets import environment_secrets
 from nornir_stack.inventory.schedule_settings import ScheduleData
 from nornir_stack.notifications.mail_and_chat import NO_APPRISE, NO_SENDMAIL, find_sendmail
-from nornir_stack.selection.selectors import has_shell
+from nornir_stack.selection.selectors import has_shell, role
 from nornir_stack.settings import data_layers, merge_data
 from nornir_stack.text import shorten_list
 
@@ -49,9 +49,29 @@ def archive_place_problems(inventory: Inventory) -> list[str]:
     ]
 
 
+def archive_secret_problems(inventory: Inventory) -> list[str]:
+    """Say that the nightly job would refuse to send archives, because no secret encrypts them."""
+    if any(_declared(inventory.hosts[name], "openstack").get("secret") for name in role("controller").resolve(inventory)):
+        return []
+    hosts = []
+    for name, host in inventory.hosts.items():
+        archive = _declared(host, "maintenance").get("archive") or {}
+        if has_shell(host) and archive.get("storage_host") not in {None, name} and not archive.get("secret"):
+            hosts.append(name)
+    if not hosts:
+        return []
+    return [
+        f"No secret encrypts the archive of {shorten_list(hosts)}, so it cannot leave its host. Set maintenance.archive.secret."
+    ]
+
+
 def _lacks_storage_host(host: Host) -> bool:
+    archive = _declared(host, "maintenance").get("archive")
+    return archive is not None and not archive.get("storage_host")
+
+
+def _declared(host: Host, key: str) -> Any:
     settings: Any = {}
     for layer in reversed(list(data_layers(host))):
-        settings = merge_data(settings, layer.get("maintenance", {}))
-    archive = (settings or {}).get("archive")
-    return archive is not None and not archive.get("storage_host")
+        settings = merge_data(settings, layer.get(key, {}))
+    return settings or {}

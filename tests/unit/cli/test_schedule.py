@@ -311,6 +311,23 @@ def test_archives_need_a_place(for_all, own, is_refused, crontabs, capsys):
     assert ("maintenance.archive.storage_host" in capsys.readouterr().err) == is_refused
 
 
+@pytest.mark.parametrize(
+    ("roles", "data", "is_refused"),
+    [
+        ({}, {}, True),
+        ({}, {"maintenance": {"archive": {"secret": "own"}}}, False),
+        ({}, {"openstack": {"secret": "without a cloud"}}, True),
+        ({"controller": ["web1"]}, {"openstack": {"secret": "of the cloud"}}, False),
+    ],
+)
+def test_archives_that_leave_their_host_need_a_secret(roles, data, is_refused):
+    """Otherwise the job would fail in its first night."""
+    archive = {"storage_host": "keep", **data.get("maintenance", {}).get("archive", {})}
+    inventory = fleet({"web": ["web1", "keep"], **roles}, {"web1": {**data, "maintenance": {"archive": archive}}}).inventory
+    problems = schedule._place_problems(inventory, ScheduleData())
+    assert any("maintenance.archive.secret" in problem for problem in problems) == is_refused
+
+
 @pytest.mark.heavy
 def test_no_job_whose_login_needs_an_agent(crontabs, tmp_path, monkeypatch, capsys):
     """The operator logs in with a real agent, by the environment or by ssh_config. A key without a passphrase is accepted."""
