@@ -34,6 +34,7 @@ lazy from nornir_stack.tasks.ceph.users.derived_keys import (
     derive_key as derive_ceph_key,
     derive_user as derive_ceph_user,
     derive_uuid as derive_ceph_uuid,
+    list_earlier_keys as list_earlier_ceph_keys,
 )
 lazy from nornir_stack.tasks.ceph.users.service_users import (
     service_keys as ceph_service_keys,

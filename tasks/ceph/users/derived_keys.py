@@ -5,14 +5,14 @@ The UUIDs follow the first secret for good. The keys change with the secret.
 
 import struct
 from base64 import b64encode
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from uuid import UUID
 
 from nornir.core.inventory import Inventory
 
 from nornir_stack import Secret
 from nornir_stack.tasks.ceph.settings import ceph_hosts
-from nornir_stack.tasks.keys.door import derive_from_secret, derive_lasting, has_changed_secret
+from nornir_stack.tasks.keys.door import derive_all, derive_from_secret, derive_lasting, has_changed_secret
 
 # The type AES, a time of creation in seconds and nanoseconds, and the length of the key (Ceph's src/auth/Crypto.h, CryptoKey).
 _KEY_HEADER = struct.pack("<HIIH", 1, 1, 0, 16)
@@ -32,7 +32,11 @@ def derive_user(inventory: Inventory, service: str) -> str:
     secret = ceph_secret(inventory)
     if not has_changed_secret(secret):
         return service
-    return f"{service}-{derive_from_secret(secret, 'ceph users')[:4].hex()}"
+    return _format_user(service, derive_from_secret(secret, "ceph users"))
+
+
+def _format_user(service: str, digest: bytes) -> str:
+    return f"{service}-{digest[:4].hex()}"
 
 
 def derive_key(inventory: Inventory, entity: str) -> Secret:
@@ -45,6 +49,20 @@ def derive_first_key(inventory: Inventory, entity: str) -> Secret:
     return _encode_key(derive_lasting(ceph_secret(inventory), f"ceph key {entity}"))
 
 
+def list_earlier_keys(inventory: Inventory, services: Iterable[str]) -> set[str]:
+    """Return the keys that the daemons, client.admin and the users of these services had with earlier secrets."""
+    secret = ceph_secret(inventory)
+    entities = ["mon.", "client.admin", *(f"mgr.{host}" for host in inventory.hosts)]
+    for service in services:
+        entities.append(f"client.{service}")
+        entities += [f"client.{_format_user(service, digest)}" for digest in derive_all(secret, "ceph users")]
+    keys = set()
+    for entity in entities:
+        for digest in derive_all(secret, f"ceph key {entity}")[:-1]:
+            keys.add(_format_key(digest))
+    return keys
+
+
 def format_keyring(inventory: Inventory, entity: str, caps: Mapping[str, str]) -> Secret:
     """Return the keyring of an entity, as `ceph auth get` prints it. `caps` maps a kind of daemon to what the entity may do."""
     lines = [f"[{entity}]", f"\tkey = {derive_key(inventory, entity).reveal()}"]
@@ -53,7 +71,11 @@ def format_keyring(inventory: Inventory, entity: str, caps: Mapping[str, str]) -
 
 
 def _encode_key(digest: bytes) -> Secret:
-    return Secret(literal=b64encode(_KEY_HEADER + digest[:16]).decode())
+    return Secret(literal=_format_key(digest))
+
+
+def _format_key(digest: bytes) -> str:
+    return b64encode(_KEY_HEADER + digest[:16]).decode()
 
 
 def ceph_secret(inventory: Inventory) -> Secret:

@@ -90,6 +90,7 @@ def site(scripted: Script, tmp_path: Path) -> Site:
     site["host1"].answer("read the monitor", IN_QUORUM)
     for name in ("control1", "host1"):
         site[name].answer("look for old passwords")
+        site[name].answer("look for old private keys")
     return site
 
 
@@ -175,8 +176,10 @@ def test_an_interrupted_change_continues_with_the_same_secret(
 def test_a_change_removes_the_old_passwords_from_copies(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     Deployment(monkeypatch)
     site["host1"].answer("look for old passwords", get_topology(site.nr.inventory).password("messages").reveal())
+    site["host1"].answer("look for old private keys", "/var/backups/before-restore/etc/host.pem\n")
     assert reasons(site.run(change_secret())) == ""
     assert "host1: remove 1 old passwords from /var/lib/nornir-stack/replaced, /var/backups/before-restore" in site.changes
+    assert "host1: remove 1 private keys from /var/lib/nornir-stack/replaced, /var/backups/before-restore" in site.changes
 
 
 def test_the_time_of_a_secret_is_the_end_of_its_change(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
