@@ -16,6 +16,25 @@ refuse() { echo "refused: $1"; exit 0; }
 matches() { printf '%s\n' "$1" | grep -q -x -E -- "$2"; }
 number='(0|[1-9][0-9]{0,17})' position="(-1|$number)" sum='[0-9a-f]{64}' log='[[:alnum:]_][^/[:space:]]*\.[0-9]+'
 most=34000000 # a part of 32 MiB, encrypted
+most_reserve=$((2 << 30))
+
+# Parts leave a twentieth of the file system to the host, or $most_reserve if that is less. The same share of its inodes stays free.
+# Each other transfer counts with its largest size, because it may not have written anything yet.
+has_room() {
+    sizes=$(stat -f -c '%a %b %S %d %c' .) || return
+    # shellcheck disable=SC2086 # five numbers
+    set -- $sizes
+    free=$(($1 * $3)) reserve=$(($2 * $3 / 20)) free_inodes=$4 inodes=$5
+    [ "$reserve" -le "$most_reserve" ] || reserve=$most_reserve
+    set -- .incoming.*
+    [ $((free - length - ($# - 1) * most)) -ge "$reserve" ] && [ "$free_inodes" -ge $((inodes / 20)) ]
+}
+
+# The member reads the answer only after it has sent all.
+discard() {
+    head -c "$length" >/dev/null
+    refuse "$1"
+}
 
 # A restore joins the parts in the order of their names, and takes each byte from the first part that has it.
 add_part() {
@@ -32,7 +51,6 @@ add_part() {
 
 # A mark never goes back, because a restore would end there.
 move_mark() {
-    [ "$length" -le 512 ] || refuse "wrong format of a mark"
     read -r mark <"$incoming"
     label=${folder%/*}
     matches "$mark" "stream 2 ${label##*/} $number $position $log $number $number $number $sum" || refuse "wrong format of a mark"
@@ -53,10 +71,16 @@ for member in "" "$@"; do
     esac
 done
 { matches "$length" "$number" && [ "$length" -le "$most" ]; } || refuse "wrong length"
-incoming=$(mktemp .incoming.XXXXXXXX) || refuse "the storage host cannot write"
+[ -n "$action" ] || discard "unknown path"
+incoming=$(mktemp .incoming.XXXXXXXX) || discard "the storage host cannot write"
 trap 'rm -f -- "$incoming"' EXIT
+trap exit HUP PIPE TERM
+if [ "$action" = add_part ]; then
+    has_room || discard "the disk of the storage host is almost full. Delete files or extend it."
+else # a mark takes no further room, and lets a restore use the last parts
+    [ "$length" -le 512 ] || discard "wrong format of a mark"
+fi
 { head -c "$length" >"$incoming" && sync -- "$incoming"; } || refuse "the storage host cannot write"
 [ "$(stat -c %s -- "$incoming")" = "$length" ] || refuse "the file is incomplete"
-[ -n "$action" ] || refuse "unknown path"
 exec 9<.
 flock 9 && "$action" && echo stored

@@ -98,7 +98,7 @@ class StoredCluster:
             write_programs(data / "bin", {"socat": f"IS_CONNECTED=yes exec {self.write_receiver()}"})
         values = (receiver, LABEL, first, data, data / "index", data / "state", member)
         lines = stream_lines(self.password, LABEL)
-        return self.run(STORAGE_HOST + STREAM_BINLOGS, *values, programs=data / "bin", lines=lines).returncode
+        return self.run(STORAGE_HOST + STREAM_BINLOGS, *values, programs=data / "bin", lines=lines)
 
     def stream_to_bucket(self, access, password, secret_key, programs):
         """Let both members copy all their logs in one pass."""

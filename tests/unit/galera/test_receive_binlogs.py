@@ -1,6 +1,7 @@
 """A member can only add to the binary logs on its storage host. The real scripts talk through socat and TLS on loopback."""
 
 import hashlib
+import os
 import shutil
 import socket
 import subprocess
@@ -10,7 +11,7 @@ import pytest
 from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks.galera.backups.binlog_stream import STORAGE_HOST, listen_address
 from nornir_stack.tasks.storage.door import new_tls_identity, tls_client
-from tests.unit.galera.stored_cluster import LABEL, StoredCluster
+from tests.unit.galera.stored_cluster import LABEL, StoredCluster, write_programs
 
 pytestmark = pytest.mark.heavy
 LOG, FIRST = "bin.000014", "the first log of this name"
@@ -31,7 +32,14 @@ class Storage:
             self.port = free.getsockname()[1]
         (folder / "key").write_text(f"a password\n\n{new_tls_identity().reveal()}")
         self.address = tls_client("127.0.0.1", self.port, f"{folder}/key")
-        self.server = subprocess.Popen([self.cluster.write_receiver(listen_address("127.0.0.1", self.port, f"{folder}/key"))])
+        self.programs = folder / "programs"
+        receiver = self.cluster.write_receiver(listen_address("127.0.0.1", self.port, f"{folder}/key"))
+        self.server = subprocess.Popen([receiver], env={"PATH": f"{self.programs}:{os.environ['PATH']}"})
+
+    def set_space(self, free, size, free_inodes=1000):
+        """Let the receiver see a file system with these MiB, and 1000 inodes."""
+        answer = f"{free} {size} {1 << 20} {free_inodes} 1000"
+        write_programs(self.programs, {"stat": f'[ "$1" = -f ] || exec {shutil.which("stat")} "$@"; echo {answer}'})
 
     def is_listening(self):
         with socket.socket() as client:
@@ -39,7 +47,7 @@ class Storage:
 
     def copy(self, text, position):
         (self.data / LOG).write_text(text)
-        self.cluster.stream(self.data, LOG, "db1", position, self.address)
+        return self.cluster.stream(self.data, LOG, "db1", position, self.address)
 
     def send(self, path, text, address=""):
         return self.cluster.run(f'{STORAGE_HOST}put_mark "$@"', address or self.address, path, text).stdout.strip()
@@ -88,6 +96,40 @@ def test_nothing_stored_changes(storage):
     for path, text, answer in requests:
         assert storage.send(path, text).startswith(answer), path
     assert storage.read_files() == before
+
+
+@pytest.mark.parametrize(
+    ("space", "other_transfers", "is_stored"),
+    [
+        ((51, 1000), 0, True),
+        ((50, 1000), 0, False),
+        ((100, 1000), 2, False),
+        ((2049, 1 << 20), 0, True),
+        ((2048, 1 << 20), 0, False),
+        ((1000, 1000, 49), 0, False),
+    ],
+)
+def test_parts_leave_a_reserve(storage, space, other_transfers, is_stored):
+    """A twentieth of the bytes, up to 2 GiB, and of the inodes. A mark still moves."""
+    storage.set_space(*space)
+    for number in range(other_transfers):
+        (storage.stream / f".incoming.{number}").touch()
+    path = f"parts.db1/{LOG}.000000000026--2_5_0_-1_-1_{SUM}"
+    assert ("stored" if is_stored else "almost full") in storage.send(path, "more")
+    assert (storage.stream / path).exists() == is_stored
+    assert len(list(storage.stream.glob(".incoming.*"))) == other_transfers
+    assert storage.send("until.db1", mark(1 << 40, 21)) == "stored"
+
+
+def test_the_stream_continues_when_there_is_room_again(storage):
+    """Until then the member gets the reason, also for a large part, and the mark claims nothing that is not stored."""
+    whole = FIRST + "." * (8 << 20)
+    storage.set_space(55, 1000)
+    assert "almost full" in storage.copy(whole, 21).stderr
+    assert [stream.position for stream in storage.cluster.check_store().streams] == [20]
+    storage.set_space(500, 1000)
+    storage.copy(whole, 21)
+    assert [(stream.position, stream.problem) for stream in storage.cluster.check_store().streams] == [(21, "")]
 
 
 def test_another_key_is_not_admitted(storage, tmp_path):

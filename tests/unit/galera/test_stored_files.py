@@ -174,7 +174,7 @@ def test_a_log_that_does_not_continue(tmp_path):
     cluster.stream(data, "bin.000014", "db1", 20)
     before = cluster.read_store().streams
     (data / "bin.000014").write_text("another and longer log of this name")
-    assert cluster.stream(data, "bin.000014", "db1", 21) == 3
+    assert cluster.stream(data, "bin.000014", "db1", 21).returncode == 3
     (data / "index").write_text("./bin.000020\n")
-    assert cluster.stream(data, "bin.000014", "db1", 21) == 3
+    assert cluster.stream(data, "bin.000014", "db1", 21).returncode == 3
     assert (cluster.read_store().streams, before[1].position) == (before, 20)
