@@ -43,7 +43,7 @@ def declared_retention(inventory: Inventory, folder: str, storage_host: str) -> 
     Another place than the declared one may be an archive, and the operator has not chosen the default of the schedule.
     """
     own_folder, own_host = choose_place(inventory, "", "")
-    if folder.rstrip("/") != own_folder.rstrip("/") or own_host not in {"", storage_host}:
+    if folder.rstrip("/") != own_folder.rstrip("/") or storage_host != own_host:
         return 0
     schedule = inventory.defaults.data.get("schedule") or {}
     return int(schedule.get("keep_backups") or 0)

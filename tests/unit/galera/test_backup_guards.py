@@ -110,7 +110,7 @@ def test_only_expired_backups_are_deleted(cluster: Cluster, rules: dict[str, Any
     ("schedule", "words", "kept"),
     [
         ({"backup_host": "store", "keep_backups": 2}, {}, [RECENT.label, NEW]),
-        ({"keep_backups": 2}, {"storage_host": "store"}, [RECENT.label, NEW]),
+        ({"keep_backups": 2}, {"storage_host": "store"}, [*ALL, NEW]),
         ({"backup_host": "store"}, {}, [*ALL, NEW]),
         ({"backup_host": "store", "keep_backups": 2}, {"keep_full": "0"}, [*ALL, NEW]),
         ({"backup_host": "store", "keep_backups": 2}, {"keep_full": "1"}, [NEW]),
