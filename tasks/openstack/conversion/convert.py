@@ -4,7 +4,7 @@ import sys
 
 from nornir_stack import Check, Run, Survey, bind, hosts
 from nornir_stack.tasks import system
-from nornir_stack.tasks.galera.door import deploy_galera
+from nornir_stack.tasks.galera.door import deploy_galera, require_galera_encryption
 from nornir_stack.tasks.loadbalancer.door import deploy_loadbalancer
 from nornir_stack.tasks.openstack.conversion import checks, steps, way_back
 from nornir_stack.tasks.openstack.conversion.database import describe_moves, move_endpoints, read_contents
@@ -16,7 +16,7 @@ from nornir_stack.tasks.openstack.conversion.preflight import (
     whole_cloud_blockers,
 )
 from nornir_stack.tasks.openstack.conversion.proposal import check_clouds_file, describe_proposal, find_addresses, is_declared
-from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD
+from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD, CLOUD_DB
 from nornir_stack.tasks.openstack.deploy import deploy as deploy_openstack
 from nornir_stack.tasks.openstack.firewall.ports import CLOUD_HOSTS
 from nornir_stack.tasks.openstack.proxies.access_files import write_access_files
@@ -78,6 +78,7 @@ def _check(run: Run, old: OldCloud) -> None:
     run.read(check_host, CONTROLLER, name="controller").require_all()
     if not old.has_begun:
         run.read(bind(check_database, old=old), hosts(old.database_host), name="database").require_all()
+        require_galera_encryption(run, CLOUD_DB.resolve(run.inventory))  # galera.deploy would fail while the APIs are stopped
 
 
 def _convert(run: Run, old: OldCloud, timeout: float) -> None:

@@ -13,6 +13,7 @@ import nornir_stack
 from nornir_stack import Chain, Node, Stage, chain, hosts
 from nornir_stack.connections.openstack import get_openstack
 from nornir_stack.tasks import system
+from nornir_stack.tasks.keys.certificate_authority import authority_certificate, new_authority
 from nornir_stack.tasks.keys.master_secret import RECORD
 from nornir_stack.tasks.openstack.conversion import checks, steps, way_back
 from nornir_stack.tasks.openstack.conversion.old_backup import convert_restored_cloud
@@ -199,6 +200,20 @@ def test_a_cloud_on_galera_needs_its_cluster_with_tls(old_cloud):
     site = old_cloud(controller=CONTROLLER)
     site["c1"].answer("read the old cloud", "has_cloud")
     assert "Declare its Galera cluster again" in site.refusal(convert_cloud())
+
+
+def test_a_cluster_that_replicates_in_clear_text_is_refused_before_the_apis_stop(old_cloud):
+    """Its clients may use TLS, but galera.deploy fails for it."""
+    galera = "cluster_name: openstack, network: lan, address: 10.0.0.12"
+    site = old_cloud({"n1: {": f"d2: {{hostname: 10.0.0.12, groups: [db], data: {{galera: {{{galera}}}}}}}\nn1: {{"})
+    site["c1"].answer("read the old cloud", "has_cloud\nis_member")
+    site["d2"].answer("read the old cloud", "is_member")
+    for name in ("c1", "d2"):
+        site[name].files["/ca.pem"] = authority_certificate(new_authority()).decode()
+        site[name].answer_sql("@@ssl_ca", [{"path": "/ca.pem"}])
+        site[name].answer_sql("wsrep_provider_options", [{"Variable_name": "wsrep_provider_options", "Value": "a = 1"}])
+    assert "Replication without TLS is possible" in site.refusal(convert_cloud())
+    assert site.changes == []
 
 
 def test_the_save_is_first_and_ends_after_the_check(old_cloud):
