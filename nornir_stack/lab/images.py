@@ -41,7 +41,7 @@ IMAGES: dict[str, tuple[str, ...]] = {
     # Red Hat's package managers, built by Debian
     "dnf": ("createrepo-c", "dnf", "dnf-plugins-core", "gpg", "gpg-agent", "rpm"),
     "network": ("ethtool", "openvswitch-switch", "tcpdump"),
-    "ifupdown": ("ethtool", "ifupdown", "openvswitch-switch", "tcpdump"),
+    "ifupdown": ("dhcpcd-base", "dnsmasq-base", "ethtool", "ifupdown", "openvswitch-switch", "tcpdump"),
     "managers": ("ethtool", "network-manager", "netplan.io", "openvswitch-switch"),
     "router": ("frr", "tcpdump"),
     "cloud": (  # all OpenStack services that our tasks know. A host starts those of its roles.
