@@ -47,6 +47,7 @@ GATE = {
         alone("cloud-members", "site_deploy_cloud_members cloud_security"),
         alone("cloud-ovn", "site_deploy_cloud_ovn"),
         alone("cloud-restore", "site_restore"),
+        alone("cloud-updates", "maintenance_patch_cloud"),
         alone("cloud-tempest", "openstack_verify"),
         alone("cloud-of-init", "site_deploy_cloud_one_machine"),
     ),
