@@ -62,6 +62,10 @@ def get_device(host: Host, config: Config, name: str = "netmiko") -> DeviceConne
         raise UsageError(_EXTRA) from None
     except NetmikoAuthenticationException as error:
         raise AuthenticationError(f"{host.name}: the login was refused: {first_line(error)}") from None
+    except ReadTimeout:
+        raise ConnectError(
+            f"{host.name}: no prompt after the login. Check that 'platform' is the type of the device."
+        ) from None
     except (SSHException, OSError, EOFError) as error:
         if isinstance(error, BadHostKeyException) or "known_hosts" in str(error):
             raise HostKeyError(f"{host.name}: the host key is not trusted: {first_line(error)}") from None
@@ -75,7 +79,7 @@ def try_device_login(host: Host, config: Config) -> None:
     """Log in once more, next to the open connection. Raise ConnectError if that fails."""
     try:
         get_device(host, config, DEVICE_TRIAL)
-    except (NetmikoBaseException, ValueError) as error:  # netmiko found no prompt
+    except ValueError as error:  # netmiko does not recognize the prompt
         raise ConnectError(f"{host.name}: {first_line(error)}") from None
     finally:
         with suppress(ConnectionNotOpen):

@@ -113,6 +113,15 @@ def test_a_failed_connection_says_what_to_check(nr: Nornir, address: str, advice
         get_device(host, nr.config)
 
 
+def test_a_device_with_another_prompt_is_not_reached(nr):
+    """Its `platform` is wrong, so netmiko waits for a prompt that never comes."""
+    options = nr.inventory.hosts["rt1"].connection_options["netmiko"]
+    options.platform = "hp_comware"
+    options.extras["read_timeout_override"] = 0.5
+    with pytest.raises(ConnectError, match="no prompt after the login"):
+        get_device(nr.inventory.hosts["rt1"], nr.config)
+
+
 def test_a_device_without_a_hostname_is_refused(nr: Nornir) -> None:
     host = nr.inventory.hosts["rt1"]
     host.hostname = None

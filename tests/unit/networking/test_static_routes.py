@@ -76,7 +76,7 @@ def connect(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Connect
         dialect, platform = ("cisco", "cisco_ios") if isinstance(router, Cisco) else ("vyos", "vyos")
         server = stack.enter_context(serving(tmp_path, router.serve))
         nr = inventory({"connection": "netmiko", "router": {"dialect": dialect}}, cidr)
-        extras = {"alt_key_file": server.known_hosts, "read_timeout_override": 3}
+        extras = {"alt_key_file": server.known_hosts, "read_timeout_override": 10}  # a login to VyOS waits for 2 s of silence
         login = ConnectionOptions("127.0.0.1", server.port, USER, PASSWORD, platform, extras)
         nr.inventory.hosts["r1"].connection_options["netmiko"] = login
         stack.callback(nr.close_connections)
