@@ -7,7 +7,7 @@ whose route comes later in the file.
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from nornir_stack import Command, Node, sh
+from nornir_stack import Command, Node, read_script, sh
 from nornir_stack.tasks.networking.backends.base import HEADER, REJECTING, Backend, FileContent, Files, ForeignConfig
 from nornir_stack.tasks.networking.link_settings import Link
 from nornir_stack.tasks.networking.planning.dns import NO_DNS, DnsConfig
@@ -28,6 +28,8 @@ from nornir_stack.tasks.networking.settings import NetworkSettings
 from nornir_stack.tasks.networking.state.observe import NetworkState
 
 _FOLDER = "/etc/sysconfig/network-scripts"
+_APPLY = read_script("ifup_scope.sh", "ifcfg_apply.sh")
+_ROLLBACK = read_script("ifup_scope.sh", "ifcfg_rollback.sh")
 _REPLACED = re.compile(
     r"\.(DEVICE|NAME|UUID|HWADDR|ONBOOT|NM_CONTROLLED|HOTPLUG|DEVICETYPE|TYPE|BRIDGE|MASTER|SLAVE|OVS_.*|BOND.*|STP|DELAY|VLAN|PHYSDEV"
     r"|VLAN_ID|MACADDR|MTU|BOOTPROTO|DEFROUTE|GATEWAY|GATEWAYDEV|(IPADDR|PREFIX|NETMASK|NETWORK|BROADCAST|DNS)\d*|DOMAIN"
@@ -155,13 +157,11 @@ def _addresses(name: str, link: Link, settings: NetworkSettings) -> Iterator[tup
 
 
 def _apply(names: Sequence[str], _: NetworkSettings) -> list[Command]:
-    script = 'for link; do ifdown "$link"; done; for link; do ifup "$link" || exit; done'
-    return [sh(script, *names, label=" ".join(["ifdown and ifup", *names]))] if names else []
+    return [sh(_APPLY, *names, label=" ".join(["ifdown and ifup", *names]))] if names else []
 
 
 def _rollback(names: Sequence[str]) -> list[Command]:
-    script = 'for link; do if ! [ -e "/sys/class/net/$link" ]; then ifup "$link"; fi; done; :'
-    return [sh(script, *names, label=" ".join(["ifup, if deleted,", *names]))] if names else []
+    return [sh(_ROLLBACK, *names, label=" ".join(["ifup, if deleted,", *names]))] if names else []
 
 
 BACKEND = Backend(

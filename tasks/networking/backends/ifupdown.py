@@ -23,8 +23,8 @@ from nornir_stack.tasks.networking.planning.link_order import (
 )
 from nornir_stack.tasks.networking.settings import NetworkSettings
 
-_APPLY = read_script("ifupdown_bring_up.sh", "ifupdown_apply.sh")
-_ROLLBACK = read_script("ifupdown_bring_up.sh", "ifupdown_rollback.sh")
+_APPLY = read_script("ifup_scope.sh", "ifupdown_bring_up.sh", "ifupdown_apply.sh")
+_ROLLBACK = read_script("ifup_scope.sh", "ifupdown_bring_up.sh", "ifupdown_rollback.sh")
 
 
 def render(settings: NetworkSettings, datapath: str = "system", dns: Mapping[str, DnsConfig] = frozendict()) -> Files:

@@ -1,10 +1,12 @@
 # shellcheck shell=sh
+# This follows ifup_scope.sh.
+
 # bring_up LINK: apply the stanzas of a link. If a bond exists already, the hook of ifenslave would leave its ports down.
 bring_up() {
     if [ -e "/sys/class/net/$1/bonding" ] && ifquery "$1" | grep -Eq '^(bond[-_])?slaves:'; then
-        ifup --force --no-scripts "$1"
+        run_ifup "$1" --force --no-scripts
     else
-        ifup --force "$1"
+        run_ifup "$1" --force
     fi
 }
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nornir_stack.tasks.networking.backends import ifupdown
+from nornir_stack.tasks.networking.backends import ifcfg, ifupdown
 from nornir_stack.tasks.networking.devices import changed_vlans, ovs_bridge
 from tests.unit.script_shell import Shell
 
@@ -17,6 +17,9 @@ if TYPE_CHECKING:
 @pytest.fixture
 def shell(tmp_path: Path) -> Shell:
     shell = Shell(tmp_path, "ip", "ifup", "ifdown", "ovs-vsctl")
+    for program, script in {"systemctl": "exit 5", "systemd-run": 'shift 4; exec "$@"'}.items():
+        shell.write({f"bin/{program}": f"#!/bin/sh\n{script}\n"})  # their calls stay out of the log
+        (tmp_path / "bin" / program).chmod(0o755)
     shell.write({"sys/class/net/eth1/address": "", "sys/class/net/eth2/address": ""})
     return shell
 
@@ -45,6 +48,14 @@ def test_ifenslave_does_not_touch_a_running_bond(shell: Shell) -> None:
     shell.replace("ifquery", "echo bond-slaves: eth1")
     assert shell.run(shell.move(ifupdown._APPLY, "/sys/class"), "bond0", "bond1").returncode == 0
     assert shell.calls("ifup") == ["ifup --force --no-scripts bond0", "ifup --force bond1"]
+
+
+def test_a_rollback_of_network_scripts_starts_dhcp_again(shell):
+    """ifdown has ended the client. A static link needs nothing, because the rollback restores its addresses."""
+    folder = "etc/sysconfig/network-scripts"
+    shell.write({f"{folder}/ifcfg-eth1": "BOOTPROTO=none", f"{folder}/ifcfg-eth2": 'BOOTPROTO="dhcp"'})
+    assert shell.run(shell.move(ifcfg._ROLLBACK, "/sys/class", "/etc/sysconfig"), "eth1", "eth2", "br0").returncode == 0
+    assert shell.calls("ifup") == ["ifup eth2", "ifup br0"]
 
 
 def test_a_vlan_is_made_again_on_its_parent(shell: Shell) -> None:
