@@ -1,5 +1,7 @@
 """`ceph.deploy`: create the Ceph cluster, complete it, or give it more space."""
 
+from collections.abc import Mapping, Sequence
+
 from nornir_stack import Check, Run, Survey, bind, chain, hosts
 from nornir_stack.tasks.ceph.cluster.keys import other_secret_blockers, read_keys, replace_monitor_keys
 from nornir_stack.tasks.ceph.cluster.monitors import HAVE_QUORUM, MONITORS, START_SECONDS, install, manager, write_admin_keyring
@@ -20,7 +22,7 @@ from nornir_stack.tasks.ceph.osds.choose_disks import (
     single_copy_blockers,
     undeclared_osd_warnings,
 )
-from nornir_stack.tasks.ceph.osds.create import host_storage, osds
+from nornir_stack.tasks.ceph.osds.create import enlarge_file, host_storage, osds
 from nornir_stack.tasks.ceph.pools import raise_copies
 from nornir_stack.tasks.ceph.settings import CEPH, COPY_SECONDS, ceph_hosts, count_copies
 from nornir_stack.tasks.ceph.users.derived_keys import derive_uuid
@@ -51,6 +53,19 @@ def require_hosts_admitted(run: Run) -> None:
     require_admitted(run, CEPH, service="Ceph", addresses=addresses)
 
 
+def _complete_osds(run: Run, storage: Survey[HostStorage], to_wipe: Mapping[str, Sequence[str]]) -> None:
+    serves = Check(cluster_state, service_problems, CEPH, timeout=START_SECONDS)
+    create = bind(osds, planned=dict(storage), to_wipe=to_wipe)
+    enlarge = bind(enlarge_file, planned=dict(storage))
+    if len(storage) == 1:  # a full OSD may start only with more room
+        run.stage("OSDs", [enlarge, create], CEPH, after=serves)
+        return
+    run.stage("OSDs", [create], CEPH, after=serves)
+    # No OSD may stop while another one is booting.
+    if growing := [name for name, host in storage.items() if host.file and host.file.size < host.file_size]:
+        run.stage("larger files", [enlarge], hosts(*growing), after=serves)
+
+
 def complete_cluster(run: Run, storage: Survey[HostStorage], confirm: str) -> None:
     """Create and start what is missing, and wait until all data have their copies. `storage` is the result of `check_hosts`."""
     first = hosts(next(iter(ceph_hosts(run.inventory))))
@@ -65,8 +80,7 @@ def complete_cluster(run: Run, storage: Survey[HostStorage], confirm: str) -> No
     run.include(MONITORS.form())
     run.stage("options", [cluster_options], first)
     run.stage("managers", [manager], CEPH)
-    serves = Check(cluster_state, service_problems, CEPH, timeout=START_SECONDS)
-    run.stage("OSDs", [bind(osds, planned=dict(storage), to_wipe=to_wipe)], CEPH, after=serves)
+    _complete_osds(run, storage, to_wipe)
     run.stage("limits", [space_limits], first)
 
     # With three copies Ceph accepts writes only if two exist. So the second copy must be complete first.

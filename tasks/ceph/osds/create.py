@@ -54,8 +54,19 @@ def parse_storage(host: str, lines: Sequence[str]) -> HostStorage:
     )
 
 
+def enlarge_file(task: Task, *, planned: Mapping[str, HostStorage]) -> None:
+    """Give the file of this host its declared size. Its OSD stops for that."""
+    node = Node(task)
+    host = planned[node.name]
+    size = Size(host.file_size)
+    if host.file and host.file.size < size:
+        node.wait_for_turn()
+        description = f"stop osd.{host.file.number} for a moment, and enlarge its file to {size}"
+        node.change(sh(_ENLARGE, str(host.file.number), str(int(size))), description=description, idempotent=True)
+
+
 def osds(task: Task, *, planned: Mapping[str, HostStorage], to_wipe: Mapping[str, Sequence[str]]) -> None:
-    """Create the missing OSDs of this host, enlarge its file, start all OSDs, and limit their memory.
+    """Create the missing OSDs of this host, start all OSDs, and limit their memory.
 
     Args:
         planned: The storage of each host, as it was checked.
@@ -76,10 +87,6 @@ def osds(task: Task, *, planned: Mapping[str, HostStorage], to_wipe: Mapping[str
     size = Size(host.file_size)
     if host.file is None and size:
         node.change(sh(_CREATE, FILE, str(int(size))), description=f"create an OSD in a file of {size}")
-    elif host.file and host.file.size < size:
-        node.wait_for_turn()
-        description = f"stop osd.{host.file.number} for a moment, and enlarge its file to {size}"
-        node.change(sh(_ENLARGE, str(host.file.number), str(int(size))), description=description, idempotent=True)
 
     own = _read_storage(node).osds
     for osd in own:

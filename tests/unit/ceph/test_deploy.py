@@ -160,6 +160,15 @@ def test_a_file_grows_only_if_the_monitor_keeps_its_room(scripted: Script) -> No
     assert model.hosts["c1"].osds == {0: ("file", 40 * GIB)}
 
 
+def test_a_file_grows_after_all_osds_have_started(scripted):
+    """Its OSD may stop only while the others serve. The same run may add one, which takes a while to boot."""
+    model = deployed(scripted, c1=FILE, c2=FILE, c3=FILE)
+    model.site.nr.inventory.hosts["c1"].data["ceph"]["file_size"] = "40G"
+    report = model.site.run(ceph.deploy())
+    assert not report.stage("OSDs").host("c1").changed
+    assert model.hosts["c1"].osds == {0: ("file", 40 * GIB)}
+
+
 def test_no_osd_stops_while_ceph_lacks_copies(scripted: Script) -> None:
     model = deployed(scripted, c1=FILE, c2=FILE, c3=FILE)
     model.is_clean = False
