@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # A change and its rollback run in units, whose end would also end the DHCP client that ifup has left behind. The host would then
-# lose its address with the lease. So each ifup runs in a scope of its own, which lasts as long as that client.
+# lose its address with the lease. So each ifup runs in a separate scope, which lasts as long as that client.
 
 # end_ifup LINK: end our last ifup of the link, and what it has left behind.
 end_ifup() { systemctl stop "nornir-stack-ifup-$1.scope" 2>/dev/null; }
