@@ -57,10 +57,11 @@ def deploy(run: Run, *, lost: Sequence[str] = ()) -> None:
     """
     prepare_members(run, tuple(lost))
     form_cluster(run, tuple(lost))
+    known = run.read(last_member_status, members_except(lost), name="members", allow_missing=True)
+    require_encryption(run, [name for name, member in known.items() if member.in_service])
     members = run.read(observe_maintenance, members_except(lost), name="result", allow_missing=True)
     require_result(run, members)
     run.explain(restart_advice(members))
-    require_encryption(run, [name for name, state in members.items() if state.member.in_service])
     states = Survey({name: state.member for name, state in members.items()}, members.missing, members.hosts)
     run.conclude(describe_cluster(states, lost))
 

@@ -37,10 +37,10 @@ def deploy_database(run: Run, *, lost: Sequence[str] = ()) -> None:
     run.include(deploy_loadbalancer())
     run.stage("listeners", [], LOADBALANCER, after=MEMBERS_ANSWER)
     run.include(deploy_web())
-    # One host at a time. Two clients of a round robin take each other's turns, so neither would see all members.
-    run.stage("summary", [show_summary], DB | LOADBALANCER | WEB, serial=1)
     if not run.dry_run:  # in a dry run the members may not exist
         require_galera_encryption(run, [name for name in DB.resolve(run.inventory) if name not in lost])
+    # One host at a time. Two clients of a round robin take each other's turns, so neither would see all members.
+    run.stage("summary", [show_summary], DB | LOADBALANCER | WEB, serial=1)
     run.conclude(describe_listeners(run.inventory))
 
 

@@ -86,6 +86,13 @@ def test_a_member_that_does_not_say_whether_it_encrypts(galera: NewCluster, monk
     assert sentence in cluster.fail(deploy())
 
 
+def test_the_summary_shows_the_members(galera):
+    """It has the values of the last stage."""
+    cluster = galera("synced A 9", "synced A 9")
+    cluster.encrypt()
+    assert cluster.succeed(deploy()).stages[-1].name == "result"
+
+
 def test_the_only_member_needs_no_tls(galera: NewCluster) -> None:
     """It sends no rows, and galera.enable_tls would refuse to restart it."""
     galera("synced A 9").succeed(deploy())
