@@ -11,6 +11,7 @@ from nornir_stack.tasks.ceph.health.problems import (
     cluster_problems,
     cluster_warnings,
     describe_space,
+    guard,
     redundancy_problems,
     service_problems,
 )
@@ -61,9 +62,9 @@ def _complete_osds(run: Run, storage: Survey[HostStorage], to_wipe: Mapping[str,
         run.stage("OSDs", [enlarge, create], CEPH, after=serves)
         return
     run.stage("OSDs", [create], CEPH, after=serves)
-    # No OSD may stop while another one is booting.
+    # No OSD may stop while a new one boots, or while data move to it.
     if growing := [name for name, host in storage.items() if host.file and host.file.size < host.file_size]:
-        run.stage("larger files", [enlarge], hosts(*growing), after=serves)
+        run.stage("larger files", [enlarge], hosts(*growing), before=guard(growing), after=serves)
 
 
 def complete_cluster(run: Run, storage: Survey[HostStorage], confirm: str) -> None:
