@@ -161,7 +161,7 @@ def _apply(names: Sequence[str], _: NetworkSettings) -> list[Command]:
 
 
 def _rollback(names: Sequence[str]) -> list[Command]:
-    return [sh(_ROLLBACK, *names, label=" ".join(["ifup, if deleted,", *names]))] if names else []
+    return [sh(_ROLLBACK, *names, label=" ".join(["ifup, if deleted or with DHCP,", *names]))] if names else []
 
 
 BACKEND = Backend(

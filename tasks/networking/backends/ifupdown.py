@@ -128,7 +128,7 @@ def _apply(names: Sequence[str], _: NetworkSettings) -> list[Command]:
 
 
 def _rollback(names: Sequence[str]) -> list[Command]:
-    return [sh(_ROLLBACK, *names, label=" ".join(["ifup --force, if deleted,", *names]))] if names else []
+    return [sh(_ROLLBACK, *names, label=" ".join(["ifup --force, if deleted or with DHCP,", *names]))] if names else []
 
 
 BACKEND = Backend(
