@@ -169,6 +169,16 @@ def test_a_file_grows_after_all_osds_have_started(scripted):
     assert model.hosts["c1"].osds == {0: ("file", 40 * GIB)}
 
 
+def test_a_file_waits_until_the_data_have_moved(scripted, monkeypatch):
+    """They move to the OSDs that the same run has added."""
+    model = deployed(scripted, c1=FILE, c2=FILE, c3=FILE)
+    model.site.nr.inventory.hosts["c1"].data["ceph"]["file_size"] = "40G"
+    answers = iter([["Ceph is still copying data."]])
+    monkeypatch.setattr("nornir_stack.tasks.ceph.health.problems.redundancy_problems", lambda _: next(answers, []))
+    assert model.site.run(ceph.deploy()).ok
+    assert model.hosts["c1"].osds == {0: ("file", 40 * GIB)}
+
+
 def test_no_osd_stops_while_ceph_lacks_copies(scripted: Script) -> None:
     model = deployed(scripted, c1=FILE, c2=FILE, c3=FILE)
     model.is_clean = False
