@@ -15,10 +15,11 @@ def deny(cluster, name, query):
 
 @pytest.mark.parametrize(
     ("command", "step"),
-    [(commands.deploy, "clients"), (commands.deploy, "differences"), (commands.deploy, "result"), (commands.recover, "result")],
+    [*((commands.deploy, step) for step in ("clients", "differences", "clear text", "result")), (commands.recover, "result")],
 )
 def test_a_member_misses_one_read(galera, monkeypatch, command, step):
     cluster = galera()
+    cluster.encrypt()
     sentence = lose_answer(monkeypatch, step, "db1")
     assert sentence in cluster.fail(command())
 
