@@ -3,7 +3,7 @@
 import socket
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, cast
@@ -42,6 +42,7 @@ class _State:
     connections: dict[str, Any] = field(repr=False)  # of the host. They have this state under `key`
     turn: threading.Lock = field(default_factory=threading.Lock)
     lock: tuple[str, str] = ("", "")  # path and owner of the lock file that a new connection acquires before anyone can use it
+    on_lock_lost: Callable[[LockLostError], None] = lambda _: None
     extras: Mapping[str, Any] = field(default_factory=dict)  # with which the connection was opened
     error: ConnectError | None = None
     failed_at: float = 0.0
@@ -97,6 +98,9 @@ def _reopen(host: Host, name: str, config: Config, extras: Mapping[str, Any]) ->
             state.failed_at = time.monotonic()
             if state.failed_at - started > _SLOW_SECONDS:
                 state.error = error
+            raise
+        except LockLostError as error:
+            state.on_lock_lost(error)
             raise
         state.extras = extras
         return connection
@@ -204,6 +208,11 @@ def acquire_lock(host: Host, config: Config, path: str, owner: str) -> None:
         with state.turn:
             _close(host, name)
     state.lock = path, owner
+
+
+def watch_lock(host: Host, on_lost: Callable[[LockLostError], None]) -> None:
+    """Call a function if a new connection finds that the lock of the host has expired, and that another run has had it."""
+    _state(host, _shell_name(host)).on_lock_lost = on_lost
 
 
 def release_lock(host: Host, path: str, owner: str) -> None:

@@ -1,6 +1,6 @@
 """Stop the changes of a run whose locks may have expired.
 
-A host refuses the shell of such a run by itself. APIs, routers and hypervisors know nothing of the locks, so the run has to ask.
+A host refuses the shell of such a run by itself. APIs, routers, hypervisors and the other hosts know nothing of that, so the run has to ask.
 """
 
 import threading
@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from nornir.core.configuration import Config
 from nornir.core.inventory import Host
 
-from nornir_stack.connections import get_open_shell, get_shell
+from nornir_stack.connections import get_open_shell, get_shell, watch_lock
 from nornir_stack.connections.shell.locks import EXPIRY_SECONDS
 from nornir_stack.errors import ConnectError, TimedOutError
 from nornir_stack.lock_held_error import LockedError, LockLostError
@@ -37,6 +37,8 @@ class LockFence:
     def add(self, hosts: Iterable[Host]) -> None:
         """Note that the run has locked these hosts."""
         remote = [host for host in hosts if has_shell(host) and host.get("connection") != "local"]
+        for host in remote:
+            watch_lock(host, self._refuse)
         with self._mutex:
             self._hosts |= {host.name: host for host in remote if get_open_shell(host)}
             if remote and self._ticker is None:
@@ -59,7 +61,7 @@ class LockFence:
             except ConnectError, TimedOutError:  # it may be booting
                 continue
             except LockedError as refusal:
-                self._refusal = refusal
+                self._refuse(refusal)
                 raise
             return
 
@@ -68,6 +70,9 @@ class LockFence:
         self._closed.set()
         if self._ticker is not None:
             self._ticker.join()
+
+    def _refuse(self, refusal: LockedError) -> None:
+        self._refusal = refusal
 
     def _list_hosts_to_ask(self) -> list[Host]:
         """List some hosts if all connections were lost, as when the network of this machine was away.

@@ -41,7 +41,7 @@ class Proxy:
     """Forwards connections to a port. After `go_silent`, those that are open pass nothing on, not even their end."""
 
     def __init__(self, target: int) -> None:
-        self._target = target
+        self.target = target
         self._sockets = ExitStack()
         self._listener = self._sockets.enter_context(socket.create_server(("127.0.0.1", 0)))
         self._peers: dict[socket.socket, socket.socket] = {}
@@ -63,7 +63,7 @@ class Proxy:
             for ready in select.select([self._listener, *self._peers], [], [], 0.05)[0]:
                 if ready is self._listener:
                     near = self._sockets.enter_context(ready.accept()[0])
-                    far = self._sockets.enter_context(socket.create_connection(("127.0.0.1", self._target)))
+                    far = self._sockets.enter_context(socket.create_connection(("127.0.0.1", self.target)))
                     self._peers |= {near: far, far: near}
                 elif peer := self._peers.get(ready):
                     self._pass_on(ready, peer)
@@ -204,6 +204,38 @@ def test_after_a_long_outage_a_run_does_not_change_an_api_either(nr: Nornir, pro
 
     Chain("outage", Stage("change", [change_api], hosts("one"))).run(nr)
     assert sent == ["nothing"]
+
+
+def test_a_run_that_loses_one_of_its_locks_changes_no_other_host(
+    proxy: Proxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """What it has read of the lost host may have been the reason for that change. The other connection lives."""
+    sent = []
+
+    def lose_lock(task: Task) -> None:
+        shell = get_shell(task.host, nr.config)
+        proxy.go_silent()
+        until(can_bob_lock, 20)
+        until(lambda: not shell.alive)
+        with suppress(LockLostError):
+            get_shell(task.host, nr.config)
+
+    def change(task: Task) -> None:
+        Node(task).gate.change("restart", lambda: sent.append("restarted"))
+
+    def lock_own_file(host, config, path, owner):
+        acquire_lock(host, config, path if host.name == "one" else f"{path}-two", owner)
+
+    monkeypatch.setattr(run_locks, "acquire_lock", lock_own_file)
+    with closing(Proxy(proxy.target)) as other:
+        known, inventory = tmp_path / "known_hosts", tmp_path / "inventory/hosts.yaml"
+        known.write_text(f"{known.read_text()}\n{known.read_text().replace(f':{proxy.port} ', f':{other.port} ')}")
+        one = inventory.read_text()
+        inventory.write_text(f"{one}\n{one.replace('one:', 'two:').replace(f'port: {proxy.port}', f'port: {other.port}')}")
+        with nornir_stack.open(inventory.parent) as nr:
+            report = Chain("outage", Stage("lose", [lose_lock], hosts("one")), Stage("change", [change], hosts("two"))).run(nr)
+    assert sent == []
+    assert "This run has lost its locks" in report.stage("change").host("two").error
 
 
 SLEEPER = """
