@@ -1,6 +1,6 @@
 """`galera.backup`: take a full or incremental backup of one member while the cluster serves clients."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -136,12 +136,13 @@ def back_up_to(
     keep_full: int = 0,
     keep_days: int = 0,
     is_last_step: bool = False,
+    postpone: Callable[[Chain], None] | None = None,
 ) -> None:
     """Run the steps of `galera.backup` for exactly this place. Without `storage_host`, the members store the backup.
 
     Args:
-        is_last_step: Of another command, whose work is done. A bucket without a password is then only a warning, and no second
-            member gets a copy: a closed port must not keep a restore or an upgrade from ending.
+        is_last_step: Of another command, whose work is done. A bucket without a password is then only a warning.
+        postpone: Gets the steps of the copy to a second member, which then do not run here.
     """
     run.refuse(product_blockers(run.inventory))
     survey = read_backup_hosts(run, "preflight", folder=folder, storage_host=storage_host)
@@ -154,7 +155,7 @@ def back_up_to(
     else:
         run.warn(comparison.describe_differences())
     after = plan_aftercare(survey, plan, folder=folder, keep_full=keep_full, keep_days=keep_days)
-    needs_second_copy = not (storage_host or after.uploads or is_last_step)
+    needs_second_copy = not (storage_host or after.uploads)
     after = replace(after, second_copy=after.second_copy if needs_second_copy else None)
     run.explain([*plan.reasons, *describe_aftercare(plan, after, is_cloud=has_site_backup(run.inventory))])
     if after.stream and not can_stream(run, after.stream):
@@ -168,8 +169,10 @@ def back_up_to(
         delete = bind(delete_backups, folder=folder, labels=labels)
         run.stage(f"delete on {host}", [bind(stop_receiver, folder=folder), delete], hosts(host))
     storage = hosts(plan.storage_host)
-    if needs_second_copy:
-        _copy_to_second_member(run, plan, after.second_copy, folder=folder)
+    if after.second_copy:
+        (postpone or run.include)(second_copy_chain(after.second_copy, plan, folder=folder))
+    elif needs_second_copy and len(DB.resolve(run.inventory)) > 1:
+        run.warn([f"Only {plan.member} has the backup: {_NO_SECOND_COPY}"])
     if after.uploads:
         upload = bind(upload_backups, folder=folder, labels=after.uploads, previous=after.previous_copy)
         run.stage("copy to the bucket", [install_rclone, upload, bind(note_copies, notes=after.notes)], storage)
@@ -185,19 +188,12 @@ def back_up_to(
         deletions = [bind(delete_copies, labels=labels, place=place) for place, labels in after.expired_copies.items()]
         run.stage("delete in the bucket", deletions, storage)
     run.refuse(doubts)
-    run.conclude(describe_backup(plan, after))
+    run.conclude(describe_backup(plan, replace(after, second_copy=None) if postpone else after))
 
 
 def _warn_of_local_tables(run: Run, member: str) -> None:
     if len(DB.resolve(run.inventory)) > 1:
         run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(member), name="tables", allow_missing=True)))
-
-
-def _copy_to_second_member(run: Run, plan: BackupPlan, copy: SecondCopy | None, *, folder: str) -> None:
-    if copy:
-        run.include(second_copy_chain(copy, plan, folder=folder))
-    elif len(DB.resolve(run.inventory)) > 1:
-        run.warn([f"Only {plan.member} has the backup: {_NO_SECOND_COPY}"])
 
 
 def _refuse_doubtful_new_password(run: Run, survey: Survey[BackupInputs], password_id: str) -> None:
@@ -357,10 +353,16 @@ def plan_backup_before_change(
     return backup_chain(survey, replace(plan, precedes_restore=precedes_restore), folder=folder, remedy=_WITHOUT_BACKUP)
 
 
-def backup_after_change(*, folder: str, storage_host: str, unfinished: str) -> Chain:
+def backup_after_change(
+    *, folder: str, storage_host: str, unfinished: str, postpone: Callable[[Chain], None] | None = None
+) -> Chain:
     """Return a backup as the last part of a command after which the older backups no longer fit the cluster."""
-    steps = chain("galera.backup", hosts=backup_hosts(storage_host))(back_up_to)
-    return Chain("protect", steps(folder=folder, storage_host=storage_host, is_last_step=True), unfinished=unfinished)
+
+    @chain("galera.backup", hosts=backup_hosts(storage_host))
+    def steps(run: Run) -> None:
+        back_up_to(run, folder=folder, storage_host=storage_host, is_last_step=True, postpone=postpone)
+
+    return Chain("protect", steps(), unfinished=unfinished)
 
 
 def backup_before_change(

@@ -150,13 +150,15 @@ def restore_cluster(
         run.include(open_to_clients(lost))
     run.include(enable_restored_events(plan.backup, marker, lost))
     run.stage("end of the replacement", [forget_restore], members_except(lost))
-    _protect_cluster(run, plan, folder=folder, storage_host=storage_host)
+    copies = _protect_cluster(run, plan, folder=folder, storage_host=storage_host)
     _require_passwords(run, plan)
     try:
         if serves_clients:
             run.include(check_clients(plan.member))
     finally:  # otherwise a broken load balancer would make the next run restore again
         run.stage("mark as complete", [mark_complete], hosts(plan.member), always=True)
+    for copy in copies:
+        run.include(copy)
     return marker
 
 
@@ -231,13 +233,19 @@ def _require_passwords(run: Run, plan: RestorePlan) -> None:
         run.warn([*locked.get(plan.member, ()), *locked.missing_problems()])
 
 
-def _protect_cluster(run: Run, plan: RestorePlan, *, folder: str, storage_host: str) -> None:
-    """Take the first backup of the new timeline, unless the cluster is only a copy of one that still runs."""
+def _protect_cluster(run: Run, plan: RestorePlan, *, folder: str, storage_host: str) -> list[Chain]:
+    """Take the first backup of the new timeline, unless the cluster is only a copy of one that still runs.
+
+    Returns:
+        The steps that copy it to a second member. They run last, so that a closed port does not leave the restore unfinished.
+    """
     if plan.is_foreign:
         stores = read_stores(run, folder=folder, storage_host=storage_host)
         if any(store.is_streaming(backup.label) for store in stores.values() for backup in store.foreign):
             copy = "The other cluster still stores its binary logs here, so this one is a copy and gets no backup."
             run.explain([f"{copy} If you need one, run galera.backup."])
-            return
+            return []
     unfinished = "The data is restored and in service, but it has no backup yet. Run galera.restore again to continue."
-    run.include(backup_after_change(folder=folder, storage_host=storage_host, unfinished=unfinished))
+    copies: list[Chain] = []
+    run.include(backup_after_change(folder=folder, storage_host=storage_host, unfinished=unfinished, postpone=copies.append))
+    return copies

@@ -57,14 +57,19 @@ def second_copy_chain(copy: SecondCopy, plan: BackupPlan, *, folder: str) -> Cha
     receiver = hosts(copy.member)
     identity = new_tls_identity()
     prepare = [bind(install_tools, receiver=copy.member), bind(remove_unfinished, folder=folder)]
-    return Chain(
-        f"copy to {copy.member}",
-        Stage("prepare", prepare, receiver),
-        *([Stage("install rclone", [install_rclone], receiver)] if plan.password_id else []),
+    # In a chain of its own, so that the clean-up does not count as a repair, which would hide `unfinished`.
+    transfer = Chain(
+        "transfer",
         Stage("receive", [bind(receive_copies, folder=folder, label=plan.label, identity=identity)], receiver),
         Stage("send", [bind(send_copies, copy=copy, folder=folder, identity=identity)], hosts(plan.storage_host)),
         Stage("verify copy", [bind(accept_copies, folder=folder, labels=copy.labels)], receiver),
         Stage("clean up", [bind(remove_failed, folder=folder, label=plan.label)], receiver, always=True),
+    )
+    return Chain(
+        f"copy to {copy.member}",
+        Stage("prepare", prepare, receiver),
+        *([Stage("install rclone", [install_rclone], receiver)] if plan.password_id else []),
+        transfer,
         unfinished=(
             f"The backup {plan.label} is verified, but only {plan.storage_host} has it. Check that it can reach port {TRANSFER_PORT}"
             f" of {copy.member}, and run galera.backup again."

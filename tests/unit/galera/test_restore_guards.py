@@ -467,11 +467,24 @@ def test_an_interrupted_restore_continues(cluster: Cluster, name: str, step: str
         "former accounts",
         "clients",
         "mark as complete",
+        "copy to db2",
         "result",
     ]
     assert cluster.site.changes.count(f"db3: create {STAGING}") == 1
     assert cluster.data == RESTORED
     assert cluster.site["db3"].files[f"{OLD_DATA}/ibdata1"] == "present rows"
+
+
+def test_a_closed_port_does_not_leave_a_restore_unfinished(cluster: Cluster) -> None:
+    """Only the second copy of the new backup is missing."""
+    cluster.site["db3"].answer("to db2", FAILURE)
+    report = cluster.site.run(confirmed())
+    assert report.exit_code == 1
+    assert "but only db3 has it" in report.to_json()
+    assert cluster.data == RESTORED
+    again = cluster.site.run(confirmed())
+    assert again.exit_code == 0
+    assert "protect" not in steps(again)
 
 
 def test_restored_data_cannot_bootstrap_by_itself(cluster: Cluster) -> None:

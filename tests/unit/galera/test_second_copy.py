@@ -95,20 +95,21 @@ def test_no_room_for_a_copy_is_a_warning(scripted: Script):
 
 @pytest.mark.parametrize(("host", "step"), [("db3", "to db2"), ("db2", "transfer is complete"), ("db2", "verify the copy")])
 def test_a_failed_copy_leaves_only_the_backup(scripted: Script, host, step):
-    """The run fails."""
+    """The run fails, and says which member has it."""
     cluster = Cluster(scripted)
     cluster.site[host].answer(step, FAILURE)
-    assert FAILURE.err in reasons(cluster.site.run(backup()))
+    report = cluster.site.run(backup())
+    assert FAILURE.err in reasons(report)
+    assert "is verified, but only db3 has it" in report.unfinished[0]
     assert (cluster["db2"].list_folder(), cluster["db3"].list_folder()) == ([], [NEW])
 
 
-def test_the_end_of_a_restore_needs_no_copy(scripted: Script):
-    """A firewall between the members would fail each attempt to complete it."""
+def test_the_last_backup_of_an_upgrade_gets_a_copy(scripted: Script):
+    """The new release can restore no other."""
     cluster = Cluster(scripted)
-    cluster.site["db3"].answer("to db2", FAILURE)
     report = cluster.site.run(backup_after_change(folder=BACKUP_FOLDER, storage_host="", unfinished="no backup"))
     assert report.exit_code == 0
-    assert cluster["db3"].list_folder() == [NEW]
+    assert f"db2: verify the copy of {NEW}" in cluster.site.changes
 
 
 def test_copies_count_once_and_expire_together():
