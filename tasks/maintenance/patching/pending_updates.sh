@@ -27,5 +27,5 @@ if [ -e /var/lib/nornir-stack-seed ] && ! grep -q BOOT_IMAGE= /proc/cmdline; the
 section failed; failed_units || exit
 section state; systemctl is-system-running
 section active; systemctl show '*.service' -p Id -p SubState -p TriggeredBy |
-    awk -v RS= '/SubState=running/ && !/TriggeredBy=./ && match($0, /Id=[^\n]*/) { print substr($0, RSTART + 3, RLENGTH - 3) }'
+    awk -v RS= '/SubState=running/ && !/TriggeredBy=[^\n]/ && match($0, /Id=[^\n]*/) { print substr($0, RSTART + 3, RLENGTH - 3) }'
 :
