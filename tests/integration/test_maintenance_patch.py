@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nornir_stack.tasks.maintenance.patch import patch
+from nornir_stack.tasks.maintenance.patching import steps
 from tests.integration import security_updates
 from tests.integration.conftest import nornir
 
@@ -97,6 +98,15 @@ def test_failed_service_stops_the_chain(lab: Lab) -> None:
     assert versions(lab) == [f"{before[0]}.1", before[1]]
     refused = run(lab)
     assert "Nothing is patched: look1: dies.service failed" in refused.stage("updates").problems[0]
+
+
+def test_a_service_that_ends_without_a_failure_stops_the_chain(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The script of a package may stop a service, and not start it again."""
+    monkeypatch.setattr(steps, "_SETTLE_SECONDS", 2.0)
+    before = versions(lab)
+    inside(lab, "look1", DIES.replace("kill -s ABRT", "stop"))
+    assert "look1: dies.service stopped running" in run(lab).stage("look1/upgrade").problems[0]
+    assert versions(lab) == [f"{before[0]}.1", before[1]]
 
 
 # A service has loaded a library, and the update replaces it. It also leaves its version of a changed file aside.

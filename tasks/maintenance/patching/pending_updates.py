@@ -53,7 +53,7 @@ class PatchState:
     Attributes:
         boot_id: Changes with each boot.
         booting: The boot has not ended yet.
-        active_services: Running services.
+        active_services: Running services, except those that start on demand.
         occupants: `sessions` if somebody has a terminal, and `VMs` if QEMU runs.
         role: The role that decides when the host is patched.
         is_compute: Nova runs instances on the host.
@@ -115,8 +115,11 @@ class PatchState:
     def outage_reason(self) -> str:
         """Why the host must reboot, or leave service for an update. Empty if it need not."""
         reasons = [self.reboot_reason] if self.reboot_reason else []
+        services_by_loss: dict[str, list[str]] = {}
         for restart, loss in self.vital_restarts.items():
-            reasons.append(f"an update of {join_words(restart.services)} interrupts {loss}")
+            services_by_loss.setdefault(loss, []).extend(restart.services)
+        for loss, services in services_by_loss.items():
+            reasons.append(f"an update of {shorten_list(services)} interrupts {loss}")
         if self.updates.users and not (reasons or self.is_occupied):
             reasons.append(f"the updates replace code of {shorten_list(self.updates.users)}")
         return "; ".join(reasons)

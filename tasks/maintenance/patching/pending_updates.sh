@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # This follows prelude.sh, failed_units.sh and kernel.sh. Print the updates, whether the boot has ended, the failed units and the
-# running services. Services that a socket or timer starts, such as libvirtd, may end by themselves, so they are not listed.
+# services that must keep running.
 section updates
 if has apt-get; then
     simulation=$(apt-get -q -s -o Debug::NoLocking=1 --with-new-pkgs upgrade </dev/null 2>&1)
@@ -26,6 +26,12 @@ section fixed-kernel
 if [ -e /var/lib/nornir-stack-seed ] && ! grep -q BOOT_IMAGE= /proc/cmdline; then echo yes; fi
 section failed; failed_units || exit
 section state; systemctl is-system-running
-section active; systemctl show '*.service' -p Id -p SubState -p TriggeredBy |
-    awk -v RS= '/SubState=running/ && !/TriggeredBy=[^\n]/ && match($0, /Id=[^\n]*/) { print substr($0, RSTART + 3, RLENGTH - 3) }'
+# A socket or a timer may start a service that ends by itself, such as libvirtd. So may D-Bus, a login or systemd-run, unless it is enabled.
+section active
+systemctl show '*.service' -p Id,SubState,TriggeredBy,BusName,UnitFileState | awk -v RS= -F '\n' '{
+    for (i = 1; i <= NF; i++) { split($i, pair, "="); unit[pair[1]] = pair[2] }
+    is_on_demand = unit["BusName"] || unit["Id"] ~ /@/ || unit["UnitFileState"] == "transient"
+    if (unit["UnitFileState"] ~ /^enabled/) is_on_demand = 0
+    if (unit["SubState"] == "running" && !unit["TriggeredBy"] && !is_on_demand) print unit["Id"]
+}'
 :

@@ -45,14 +45,9 @@ def service_problems(
     if name not in survey:
         return survey.missing_problems()
     now = survey[name]
-    stopped = sorted(unit for unit in active_before if unit not in now.active_services and not _is_transient(unit))
+    stopped = sorted(unit for unit in active_before if unit not in now.active_services)
     problems = [f"{name}: {unit} failed" for unit in now.failed_units if unit not in failed_before]
     return problems + ([f"{name}: {', '.join(stopped)} stopped running"] if stopped else [])
-
-
-def _is_transient(unit: str) -> bool:
-    """Check for sessions, and for services that systemd starts for a moment or on demand."""
-    return "@" in unit or unit.startswith(("user-", "apt-", "dnf-", "packagekit", "systemd-", "polkit", "run-", "man-db"))
 
 
 def patch_member(run: Run, host: str, steps: Chain, clusters: Sequence[Cluster]) -> None:

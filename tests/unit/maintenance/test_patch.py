@@ -242,8 +242,8 @@ def test_a_load_balancer_with_a_stopped_keepalived() -> None:
 
 
 def test_services_after_the_upgrade() -> None:
-    """Services that ran before must run again, except temporary ones. No unit may have failed."""
-    before = ("cron.service", "user@0.service", "apt-daily.service")
+    """Services that ran before must run again. No unit may have failed."""
+    before = ("cron.service",)
     assert service_problems(Survey({"a": PatchState(active_services=("cron.service",))}), name="a", active_before=before) == []
     assert service_problems(Survey({"a": state(failed_units=("y.service",))}), name="a", active_before=before) == [
         "a: y.service failed",

@@ -9,6 +9,7 @@ from nornir_stack.tasks.maintenance.health.collect import parse_sections
 from nornir_stack.tasks.maintenance.patch import patch
 from nornir_stack.tasks.maintenance.patching import pending_updates
 from nornir_stack.tasks.maintenance.patching.restarts import Restart, parse_restarts
+from nornir_stack.tasks.system.door import RoleState
 from nornir_stack.tasks.system.software import apt
 from tests.unit.maintenance.test_in_turn import Machines, turn
 from tests.unit.maintenance.test_outage import DOWN, UP, Machine, warnings
@@ -22,6 +23,7 @@ SCRIPTS = {
     "switch.postinst": "\t\tinvoke-rc.d --skip-systemd-native idle $_dh_action || exit 1\n",
     "web.postinst": "invoke-rc.d --quiet apache2 reload || true\ndeb-systemd-invoke start 'cron.service'\n",
 }
+SHOWN_UNIT = "BusName={1}\nId={0}.service\nTriggeredBy={2}\nSubState={3}\nUnitFileState={4}\n"
 
 
 def describe_packages(version, more):
@@ -58,6 +60,33 @@ def test_the_scripts_of_a_package_tell_what_it_restarts(run_with_apt):
     sections = parse_sections(run_with_apt("sh", "-c", pending_updates._PROBE))
     found = parse_restarts(sections["restarts"], ["ovs-vswitchd.service", "apache2.service", "cron.service"])
     assert found == (Restart(("switch", "switch-common"), ("ovs-vswitchd",)),)
+
+
+def test_running_services_count_unless_they_start_on_demand(run_with_apt):
+    """The properties have the order in which systemd 257 prints them."""
+    units = (
+        ("cron", "", "", "running", "enabled"),
+        ("started-by-hand", "", "", "running", "disabled"),
+        ("postgresql@17-main", "", "", "running", "enabled-runtime"),
+        ("NetworkManager", "org.freedesktop.NetworkManager", "", "running", "enabled"),
+        ("once", "", "", "exited", "enabled"),
+        ("libvirtd", "", "libvirtd.socket", "running", "enabled"),
+        ("fwupd", "org.freedesktop.fwupd", "", "running", "static"),
+        ("user@0", "", "", "running", "static"),
+        ("run-u7", "", "", "running", "transient"),
+    )
+    shown = "\n".join(SHOWN_UNIT.format(*unit) for unit in units)
+    systemctl = f"""systemctl() {{ [ "$1" != show ] || printf '{shown}'; }}\n"""
+    state = pending_updates.parse_patch_state(run_with_apt("sh", "-c", systemctl + pending_updates._PROBE))
+    assert state.active_services == tuple(f"{unit[0]}.service" for unit in units[:4])
+
+
+def test_a_loss_is_named_once():
+    """A controller has a dozen sources of packages."""
+    restarts = (Restart(("nova-api",), ("nova-api",)), Restart(("mariadb-server",), ("mariadb",)))
+    cloud = RoleState(has_no_substitute=True, vital_services={"*": "the APIs"})
+    state = pending_updates.PatchState(updates=pending_updates.PendingUpdates(restarts=restarts), domains={"cloud": cloud})
+    assert state.outage_reason == "an update of nova-api, mariadb interrupts the APIs"
 
 
 def test_apt_keeps_the_named_packages(run_with_apt):
