@@ -54,6 +54,7 @@ GATE = {
     "three-machines": (
         alone("cloud-faults", "site_deploy_cloud_faults"),
         alone("cloud-maintenance", "maintenance_three_machines"),
+        alone("cloud-updates-three", "maintenance_patch_three_machines"),
         alone("cloud-interop", "site_deploy_cloud_redundant", "-k", "interop"),
         alone("cloud-growth", "site_deploy_cloud_growth"),
     ),

@@ -11,6 +11,7 @@ from nornir_stack.lab.images import IMAGES, build_mirror
 from tests.integration.cloud_lab import enter
 
 SUFFIX = "+update1"
+BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 _SOURCES = re.compile(
     r"keystone|glance|placement|nova|neutron|cinder|horizon|swift|python-oslo\..*"
     r"|ovn|openvswitch|libvirt|rabbitmq-server|ceph|mariadb|galera-4|haproxy|apache2"

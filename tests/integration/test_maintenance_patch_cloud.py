@@ -7,7 +7,7 @@ from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import ADMIN, enter, well
 from tests.integration.cloud_load import Clients, keeping_blocks, under_load
-from tests.integration.cloud_updates import SUFFIX, list_old_packages, offer_updates
+from tests.integration.cloud_updates import BOOT_ID, SUFFIX, list_old_packages, offer_updates
 from tests.integration.cluster_lab import measured
 from tests.integration.maintenance_trials import LOGIN
 from tests.integration.tenant_cloud import HELLO, create_instance, deploy_cloud
@@ -15,7 +15,6 @@ from tests.integration.three_machines import attach_volume, wait_for_volume
 
 pytestmark = [pytest.mark.cloud, pytest.mark.filterwarnings("ignore::PendingDeprecationWarning")]
 HOSTS = ("host1", "control1", "host2")
-BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 VITAL = {
     "host1": ("ovs-vswitchd", "ovn-controller"),
     "control1": ("apache2", "haproxy", "keystone", "mariadb", "nova-api", "ovn-ovsdb-server-sb", "rabbitmq-server"),

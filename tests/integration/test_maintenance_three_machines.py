@@ -1,4 +1,4 @@
-"""Three machines are rebooted, switched off and repaired. Each test continues where the last one ended."""
+"""Three machines lose their power, and are switched off and repaired. Each test continues where the last one ended."""
 
 from __future__ import annotations
 
@@ -11,19 +11,15 @@ from nornir_stack.lab.host_system import wait_for
 from nornir_stack.tasks import maintenance, site
 from scripts.demo_cloud import ask_instance
 from tests.integration.cloud_lab import enter, well
-from tests.integration.cloud_load import keeping_blocks, under_load
+from tests.integration.cloud_load import keeping_blocks
 from tests.integration.cluster_lab import measured
-from tests.integration.security_updates import ASKS_FOR_A_BOOT
 from tests.integration.tenant_cloud import Cloud, prepare_containers
 from tests.integration.three_machines import (
     HELLO,
     HOSTS,
-    SECOND,
-    SURVIVES,
     clients_of,
     deploy_three,
     find_node,
-    restarting_containers,
     start_machines,
     use_two_machines,
     wait_for_redundancy,
@@ -49,21 +45,6 @@ def read_boot_id(cloud: Cloud) -> str:
     boot_id = ask_instance("cat /proc/sys/kernel/random/boot_id", address=cloud.address(HELLO))
     assert boot_id
     return boot_id
-
-
-def test_all_machines_reboot_in_turn(cloud: Cloud) -> None:
-    """The instances migrate, so they do not notice it. Nobody is asked."""
-    boot_id = "cat /proc/sys/kernel/random/boot_id"
-    before = [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)]
-    for host in HOSTS:
-        enter(cloud.lab, host, ASKS_FOR_A_BOOT)
-    with restarting_containers(cloud.lab), under_load(clients_of(cloud), cloud.address(HELLO)) as load:
-        report = well(cloud.run(maintenance.patch()))
-    measured(f"a reboot of all machines in turn: {report.duration:.0f} s. Longest pauses: {load}")
-    assert [host for host in HOSTS if cloud.lab.enter(host, "test", "-e", "/run/reboot-required").returncode == 0] == []
-    assert [ask_instance(boot_id, address=cloud.address(number)) for number in (HELLO, SECOND)] == before
-    assert cloud.run(site.status(), dry_run=True).answer.startswith(SURVIVES)
-    clients_of(cloud).assert_nothing_is_lost()
 
 
 def test_all_machines_lose_their_power(cloud: Cloud) -> None:
