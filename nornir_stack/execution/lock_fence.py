@@ -1,6 +1,6 @@
 """Stop the changes of a run whose locks may have expired.
 
-A host refuses the shell of such a run by itself. APIs, routers, hypervisors and the other hosts know nothing of that, so the run has to ask.
+A host refuses the shell of such a run by itself. APIs, routers and the other hosts know nothing of that, so the run has to ask.
 """
 
 import threading

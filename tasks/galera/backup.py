@@ -169,10 +169,8 @@ def back_up_to(
         delete = bind(delete_backups, folder=folder, labels=labels)
         run.stage(f"delete on {host}", [bind(stop_receiver, folder=folder), delete], hosts(host))
     storage = hosts(plan.storage_host)
-    if after.second_copy:
-        (postpone or run.include)(second_copy_chain(after.second_copy, plan, folder=folder))
-    elif needs_second_copy and len(DB.resolve(run.inventory)) > 1:
-        run.warn([f"Only {plan.member} has the backup: {_NO_SECOND_COPY}"])
+    if needs_second_copy:
+        _copy_to_second_member(run, plan, after.second_copy, folder=folder, include=postpone or run.include)
     if after.uploads:
         upload = bind(upload_backups, folder=folder, labels=after.uploads, previous=after.previous_copy)
         run.stage("copy to the bucket", [install_rclone, upload, bind(note_copies, notes=after.notes)], storage)
@@ -194,6 +192,15 @@ def back_up_to(
 def _warn_of_local_tables(run: Run, member: str) -> None:
     if len(DB.resolve(run.inventory)) > 1:
         run.warn(incomplete_backup_warnings(run.read(list_local_tables, hosts(member), name="tables", allow_missing=True)))
+
+
+def _copy_to_second_member(
+    run: Run, plan: BackupPlan, copy: SecondCopy | None, *, folder: str, include: Callable[[Chain], None]
+) -> None:
+    if copy:
+        include(second_copy_chain(copy, plan, folder=folder))
+    elif len(DB.resolve(run.inventory)) > 1:
+        run.warn([f"Only {plan.member} has the backup: {_NO_SECOND_COPY}"])
 
 
 def _refuse_doubtful_new_password(run: Run, survey: Survey[BackupInputs], password_id: str) -> None:

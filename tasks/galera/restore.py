@@ -150,6 +150,12 @@ def restore_cluster(
         run.include(open_to_clients(lost))
     run.include(enable_restored_events(plan.backup, marker, lost))
     run.stage("end of the replacement", [forget_restore], members_except(lost))
+    _complete_restore(run, plan, folder=folder, storage_host=storage_host, serves_clients=serves_clients)
+    return marker
+
+
+def _complete_restore(run: Run, plan: RestorePlan, *, folder: str, storage_host: str, serves_clients: bool) -> None:
+    """Back up the restored cluster, and check that it can be used."""
     copies = _protect_cluster(run, plan, folder=folder, storage_host=storage_host)
     _require_passwords(run, plan)
     try:
@@ -159,7 +165,6 @@ def restore_cluster(
         run.stage("mark as complete", [mark_complete], hosts(plan.member), always=True)
     for copy in copies:
         run.include(copy)
-    return marker
 
 
 def _check_passwords(
