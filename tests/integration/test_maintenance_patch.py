@@ -88,8 +88,9 @@ def test_updates_that_are_left_out_are_named(lab: Lab) -> None:
     assert run(lab).stage("updates").warnings == ()
 
 
-def test_failed_service_stops_the_chain(lab: Lab) -> None:
+def test_failed_service_stops_the_chain(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     """If a service fails during an upgrade, the chain stops before the second host. The next run refuses to start."""
+    monkeypatch.setattr(steps, "_SETTLE_SECONDS", 2.0)
     before = versions(lab)
     inside(lab, "look1", DIES)
     report = run(lab)

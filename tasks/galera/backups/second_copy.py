@@ -57,7 +57,7 @@ def second_copy_chain(copy: SecondCopy, plan: BackupPlan, *, folder: str) -> Cha
     receiver = hosts(copy.member)
     identity = new_tls_identity()
     prepare = [bind(install_tools, receiver=copy.member), bind(remove_unfinished, folder=folder)]
-    # In a chain of its own, so that the clean-up does not count as a repair, which would hide `unfinished`.
+    # A separate chain, so that the clean-up does not count as a repair, which would hide `unfinished`.
     transfer = Chain(
         "transfer",
         Stage("receive", [bind(receive_copies, folder=folder, label=plan.label, identity=identity)], receiver),
