@@ -11,6 +11,7 @@ from nornir_stack.tasks.openstack.api.lookups import read_cloud
 from nornir_stack.tasks.openstack.cinder.iscsi_initiator import initiator
 from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
+from nornir_stack.tasks.openstack.hosts.keep_running import keep_running
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.services import cinder
 from nornir_stack.tasks.openstack.settings import CinderSettings
@@ -52,12 +53,12 @@ def volume_node(task: Task) -> Result[None]:
     configuration = cinder.volume_configuration(topology, address_of(task.host), settings)
     for path, sections in with_host_name(node, configuration).items():
         edit_config(node, path, sections)
-    node.run_task(system.restart_if_stale, unit=f"{VOLUME}.service", files=list(configuration))
+    keep_running(node, VOLUME, list(configuration))
     if settings.backend == "lvm" and topology.has_backups:
         # cinder-backup reads a volume by iSCSI, even on the host that has the volume.
         node.run_task(system.packages, present=(cinder.BACKUP, "open-iscsi"), no_start=True)
         node.run_task(initiator)
-        node.run_task(system.restart_if_stale, unit=f"{cinder.BACKUP}.service", files=list(configuration))
+        keep_running(node, cinder.BACKUP, list(configuration))
     return node.result()
 
 

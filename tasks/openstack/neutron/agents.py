@@ -18,6 +18,7 @@ from nornir_stack.tasks.openstack.config.operator_options import with_defaults
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings
 from nornir_stack.tasks.openstack.existing.network_driver import agent_driver_blockers, require_node_driver
+from nornir_stack.tasks.openstack.hosts.keep_running import keep_running
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.neutron.bridge_mappings import AGENT_INI, bridge_mappings
 from nornir_stack.tasks.openstack.neutron.ovn import join_chassis, metadata_agent, require_own_chassis
@@ -105,7 +106,7 @@ def network_node(task: Task) -> None:
     with one_uptime_check(node):
         for agent in neutron.AGENT_FILES if network else (OVS_AGENT,):
             files = [neutron.NEUTRON_CONF, neutron.AGENT_FILES[agent]]
-            node.run_task(system.restart_if_stale, unit=f"{agent}.service", files=files)
+            keep_running(node, agent, files)
 
 
 def _remove_packaged_mapping(node: Node, mappings: Mapping[str, str]) -> None:

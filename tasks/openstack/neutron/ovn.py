@@ -13,6 +13,7 @@ from nornir_stack.tasks import system
 from nornir_stack.tasks.keys.door import derive_authority, write_host_certificate
 from nornir_stack.tasks.loadbalancer.door import LAN_WATCH_HOOK
 from nornir_stack.tasks.openstack.config.apply import edit_config
+from nornir_stack.tasks.openstack.hosts.keep_running import keep_running
 from nornir_stack.tasks.openstack.services.neutron import (
     OVN_CONTROLLER,
     OVN_FOLDER,
@@ -123,7 +124,7 @@ def metadata_agent(task: Task) -> None:
     }
     # The secret signs requests for the user data of any instance, and the package lets all users read this file.
     edit_config(node, OVN_METADATA_INI, sections, owner="root:neutron", mode="0640")
-    node.run_task(system.restart_if_stale, unit=f"{OVN_METADATA_AGENT}.service", files=[OVN_METADATA_INI, CERTIFICATE])
+    keep_running(node, OVN_METADATA_AGENT, [OVN_METADATA_INI, CERTIFICATE])
 
 
 def read_external_ids(node: Node) -> dict[str, str]:

@@ -8,6 +8,7 @@ from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.operator_options import with_declared, with_defaults, with_options
 from nornir_stack.tasks.openstack.existing.network_driver import require_server_driver
+from nornir_stack.tasks.openstack.hosts.keep_running import keep_running
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.mariadb.databases import migrate
 from nornir_stack.tasks.openstack.neutron.ml2_config import allow_provider_networks
@@ -65,7 +66,7 @@ def deploy_service(task: Task, *, service: str) -> None:
     with one_uptime_check(node):
         for unit in (*wanted.units, *wanted.driver_units(topology)):
             own_files = follow_virtual_ip(node, topology, unit) if topology.is_redundant and unit in wanted.single_units else []
-            node.run_task(system.restart_if_stale, unit=f"{unit}.service", files=[*files, *own_files])
+            keep_running(node, unit, [*files, *own_files])
 
 
 def _size_uwsgi(node: Node, topology: Topology, service: Service) -> None:

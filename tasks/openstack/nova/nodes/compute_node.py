@@ -15,6 +15,7 @@ from nornir_stack.tasks.openstack.config.apply import edit_config
 from nornir_stack.tasks.openstack.config.host_name import with_host_name
 from nornir_stack.tasks.openstack.config.operator_options import with_declared_text
 from nornir_stack.tasks.openstack.existing.network_driver import require_node_driver
+from nornir_stack.tasks.openstack.hosts.keep_running import keep_running
 from nornir_stack.tasks.openstack.hosts.systems import require_debian_13
 from nornir_stack.tasks.openstack.mariadb.databases import query_as_service
 from nornir_stack.tasks.openstack.nova.nodes.guest_volumes import ignore_guest_volumes
@@ -104,12 +105,12 @@ def compute_node(task: Task) -> None:
         node.run_task(migration_access)
         write_qemu_certificates(node)
         _register_next_to_vms(node)
-    node.run_task(system.restart_if_stale, unit="nova-compute.service", files=list(configuration))
+    keep_running(node, "nova-compute", list(configuration))
     if topology.measures_instances:
         system.packages(task, present=(ceilometer.COMPUTE_AGENT,))
         configuration = ceilometer.ceilometer_configuration(topology)
         _edit_files(node, configuration)
-        node.run_task(system.restart_if_stale, unit=f"{ceilometer.COMPUTE_AGENT}.service", files=list(configuration))
+        keep_running(node, ceilometer.COMPUTE_AGENT, list(configuration))
 
 
 def _give_access_to_ceph(node: Node, ceph: CephStorage) -> None:
