@@ -17,7 +17,8 @@ def require_server_driver(node: Node, declared: str) -> None:
 def require_node_driver(node: Node, declared: str) -> None:
     """Raise RefusedError if a network or compute node cannot have the declared driver."""
     other, unit = ("openvswitch", OVS_AGENT) if declared == "ovn" else ("ovn", OVN_HOST)
-    is_used = observe(node, "systemctl", "is-enabled", f"{unit}.service", exit_codes=None).text == "enabled"
+    # `systemctl is-enabled` would also count the init script that a removed package has left.
+    is_used = observe(node, "systemctl", "show", "-p", "UnitFileState", f"{unit}.service").text == "UnitFileState=enabled"
     if not is_used and not is_own_cloud(node.inventory):  # Pacemaker starts units that are not enabled
         is_used = is_active(node, f"{unit}.service")
     require_same_driver(node, declared, other if is_used else "")

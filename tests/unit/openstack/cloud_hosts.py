@@ -123,7 +123,7 @@ class Units:
         host.answer("uname -n", host.name)
         host.answer(FACTS_PROBE, host._facts)  # this script contains `uname -n`, too
         host.answer("systemctl is-active", self._is_active)
-        host.answer("systemctl is-enabled", self._is_enabled)
+        host.answer("systemctl show -p UnitFileState", self._show_file_state)
         host.answer("SYSTEMCTL_SKIP_SYSV", self._change)
         host.answer("NeedDaemonReload", self._show)
         host.answer("read the start of", self._start_and_file_times)
@@ -141,8 +141,8 @@ class Units:
             return Reply("active")
         return Reply("inactive", 3)
 
-    def _is_enabled(self, command: Command) -> str:
-        return "enabled" if command.argv[-1] in self.enabled else "disabled"
+    def _show_file_state(self, command: Command) -> str:
+        return "UnitFileState=enabled" if command.argv[-1] in self.enabled else "UnitFileState=disabled"
 
     def _change(self, command: Command) -> None:
         verb, _, unit = command.argv[-3:]

@@ -142,6 +142,6 @@ def test_a_drained_node_of_an_older_cloud_returns_without_an_installation(
     site = with_debian_12(scripted, *old)
     for name in ("c1", "n1", "n2", "s1"):
         has_firewall(site[name], monkeypatch)
-    site["n2"].answer("systemctl is-enabled")
+    site["n2"].answer("systemctl show -p UnitFileState")
     assert site.run(add_n2(monkeypatch, ComputeNode("n2", "id"))).ok
     assert site.changes == [*installation, "c1: discover_hosts", "cloud1: enable_node n2"]
