@@ -67,6 +67,14 @@ def test_novas_protection_stays_on_a_host_that_may_have_instances(
     assert site.changes.count("n1: register nova-compute next to other VMs") == registrations
 
 
+def test_nova_compute_starts_again_after_any_end(scripted: Script) -> None:
+    """Its exit code is 0 if libvirt restarts during its start."""
+    site = build(scripted)
+    site["n1"].answer("list the VMs")
+    assert site.run(compute_node, on=N1).ok
+    assert "Restart=always" in site["n1"].files["/etc/systemd/system/nova-compute.service.d/nornir-stack-restart.conf"]
+
+
 def test_libvirt_gets_only_the_keys_of_ceph_that_it_lacks(scripted: Script) -> None:
     ceph = {"address": "192.0.2.13", "secret": Secret(literal="q8Zr1mVx4Tn7Lb0Wc5Hk2Jd9"), "file_size": "20G"}
     site = scripted(cloud_fleet({"controller": ["c1"], "compute": ["n1"], "ceph": ["s1"]}, {"s1": {"ceph": ceph}}))
