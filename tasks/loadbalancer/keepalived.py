@@ -136,6 +136,7 @@ def _write_scripts(node: Node, mine: LoadBalancer, pair: VrrpPair, probe: VrrpPr
     values: dict[str, object] = {
         "stats_socket": mine.stats_socket,
         "own": pair.own,
+        "virtual": pair.virtual,
         "peers": list(pair.peers.values()),
         "peer_port": PEER_PORT,
         "unit": get_family(node).unit("haproxy"),
