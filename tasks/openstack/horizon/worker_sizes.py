@@ -10,6 +10,7 @@ _PROCESS_BYTES = 200 << 20
 _MEMORY_SHARE = 4  # a quarter of the memory, because controllers run many other services
 _MIN_PROCESSES, _THREADS = 2, 10
 _THREADS_PER_CHILD = 25
+_MIN_CHILDREN = 6  # Apache's default. With fewer, the share of one client of the cloud would take all threads
 _MAX_CHILDREN = 16
 _CHILD_BYTES = 30 << 20
 
@@ -36,12 +37,12 @@ def compute_sizes(memory: int, cpus: int) -> WorkerSizes:
     """Return the sizes for a host with this memory in bytes and this number of processors.
 
     >>> compute_sizes(2 << 30, 4), compute_sizes(16 << 30, 8)
-    (WorkerSizes(processes=2, threads=10, children=4), WorkerSizes(processes=16, threads=10, children=16))
+    (WorkerSizes(processes=2, threads=10, children=6), WorkerSizes(processes=16, threads=10, children=16))
     """
     share = memory // _MEMORY_SHARE
     processes = max(_MIN_PROCESSES, min(share // _PROCESS_BYTES, 2 * cpus))
     rest = max(share - processes * _PROCESS_BYTES, share // _MEMORY_SHARE)
-    return WorkerSizes(processes, _THREADS, max(_MIN_PROCESSES * 2, min(rest // _CHILD_BYTES, _MAX_CHILDREN)))
+    return WorkerSizes(processes, _THREADS, max(_MIN_CHILDREN, min(rest // _CHILD_BYTES, _MAX_CHILDREN)))
 
 
 def event_config(wanted: WorkerSizes) -> str:

@@ -19,7 +19,7 @@ from nornir_stack.tasks import system
 from nornir_stack.tasks.loadbalancer.door import CLOUD_PROXY_PORT, VIRTUAL_IP_UNITS, check_haproxy_config
 from nornir_stack.tasks.openstack.existing.shape import PROXY_CONFIG
 from nornir_stack.tasks.openstack.proxies.memcached_tls import CLEAR_TEXT_CLIENTS, write_clear_text_clients
-from nornir_stack.tasks.openstack.proxies.request_limits import queue_values, write_queue_files
+from nornir_stack.tasks.openstack.proxies.request_limits import HTTPS_SHARE, OBJECTS_SHARE, queue_values, write_queue_files
 from nornir_stack.tasks.openstack.security.install_certificates import PROXY_CERTIFICATE, write_service_certificate
 from nornir_stack.tasks.openstack.services.common_options import API_GATEWAY, AUTHORITY, LOOPBACK
 from nornir_stack.tasks.openstack.services.nova import METADATA_PORT
@@ -60,6 +60,7 @@ class ServiceListener:
     Attributes:
         is_behind_proxy: Each backend is an HAProxy, which ends the TLS handshake unless its service runs.
         has_queues: It is an API at which the clients, but not the services, wait for their turn.
+        share: At a public port, how many connections of one client reach Apache at the same time.
     """
 
     name: str
@@ -68,6 +69,7 @@ class ServiceListener:
     backends: Mapping[str, str]
     is_behind_proxy: bool = False
     has_queues: bool = False
+    share: int = 0
 
 
 def list_api_ports(topology: Topology) -> dict[str, int]:
@@ -96,10 +98,10 @@ def list_listeners(topology: Topology, swift_proxies: Mapping[str, str]) -> list
     if topology.runs_instances:
         listeners.append(ServiceListener("metadata", internal, METADATA_PORT, controllers, is_behind_proxy=True))
     listeners.append(ServiceListener("rabbitmq", internal, RABBITMQ_TLS_PORT, controllers))
-    listeners.append(ServiceListener("https", public, _HTTPS_PORT, controllers))
+    listeners.append(ServiceListener("https", public, _HTTPS_PORT, controllers, share=HTTPS_SHARE))
     if swift_proxies:
         listeners.append(ServiceListener("swift", internal, OBJECT_STORE.port, swift_proxies, is_behind_proxy=True))
-        listeners.append(ServiceListener("swift-https", public, OBJECT_STORE.https_port, controllers))
+        listeners.append(ServiceListener("swift-https", public, OBJECT_STORE.https_port, controllers, share=OBJECTS_SHARE))
     return listeners
 
 

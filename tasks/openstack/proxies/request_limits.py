@@ -1,4 +1,4 @@
-"""The limits that HAProxy sets for each client of the APIs. The requests of the services have none."""
+"""The limits that HAProxy sets for each client of the cloud. The requests of the services have none."""
 
 from pathlib import Path
 
@@ -12,9 +12,14 @@ from nornir_stack.tasks.system.door import render_own_file
 ADMIN_SOCKET = "/run/haproxy-openstack/admin.sock"
 SERVICE_ADDRESSES = "/etc/haproxy/openstack-services.acl"
 PAUSE_ACTION = "/etc/haproxy/openstack-pause.lua"
+# A connection may hold one of Apache's threads. It has 150 or more, so one client cannot take all.
+HTTPS_SHARE = 96
+OBJECTS_SHARE = 32
+_MOST_CONNECTIONS = 512  # of one client at one port, with those that wait
+_PUBLIC_CONNECTIONS = 1024  # of all clients at one port. The services need the rest of HAProxy's connections
 _TEMPLATE = Path(__file__).with_name("templates") / "pause.lua.j2"
 _QUEUES = 128  # at each API. Further clients share them
-_MOST_REQUESTS = 64  # of one client. Each waiting request holds one of Apache's threads, and it has 100 or more
+_MOST_REQUESTS = 64  # of one client at the APIs, with those that wait
 _PAUSE_SECONDS = 3  # as after a wrong password on Debian
 _TELL_PROXY = """[ ! -S "$1" ] || echo "$2" | socat - "UNIX-CONNECT:$1\""""
 
@@ -25,6 +30,8 @@ def queue_values(topology: Topology) -> dict[str, object]:
         "queues": _QUEUES,
         "share": max(1, (topology.workers or 1) // 2),
         "most_requests": _MOST_REQUESTS,
+        "most_connections": _MOST_CONNECTIONS,
+        "public_connections": _PUBLIC_CONNECTIONS,
         "pause": _PAUSE_SECONDS,
         "pause_action": PAUSE_ACTION,
         "from_services": f"{{ src -f {SERVICE_ADDRESSES} }}",

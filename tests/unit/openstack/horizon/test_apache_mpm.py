@@ -17,6 +17,7 @@ from nornir_stack.tasks.openstack.horizon.apache_mpm import (
 )
 from nornir_stack.tasks.openstack.horizon.tune import PageTiming, parse_apache_state, parse_timing
 from nornir_stack.tasks.openstack.horizon.worker_sizes import WorkerSizes, compute_sizes, event_config, with_sizes
+from nornir_stack.tasks.openstack.proxies.request_limits import HTTPS_SHARE, OBJECTS_SHARE
 
 # the file of CentOS 7's httpd
 RHEL = """\
@@ -101,6 +102,7 @@ def test_workers_fit_into_a_quarter_of_the_memory(gib: int, cpus: int) -> None:
     wanted = compute_sizes(gib << 30, cpus)
     assert 2 <= wanted.processes <= max(2, 2 * cpus)
     assert wanted.processes == 2 or wanted.processes * (200 << 20) <= (gib << 30) / 4
+    assert wanted.workers > HTTPS_SHARE + OBJECTS_SHARE
     assert f"MaxRequestWorkers {wanted.children * 25}\n" in event_config(wanted)
 
 

@@ -1,5 +1,6 @@
 """The queues of the APIs. The real HAProxy and Apache stand in front of an API that holds requests, in a network namespace."""
 
+import resource
 import socket
 import ssl
 import threading
@@ -37,6 +38,7 @@ APACHE = """
 ServerName localhost
 User nobody
 Group nogroup
+MaxRequestWorkers 150
 PidFile {folder}/apache.pid
 ErrorLog {folder}/apache.log
 """
@@ -77,6 +79,12 @@ class Cloud:
 
     def start(self, *request, **options):
         self.sent.append(self.pool.submit(self.post, *request, **options))
+
+    def stall(self, stack, source, port, count):
+        """Open connections that begin a TLS handshake, and never finish it. Each one that reaches Apache holds a thread."""
+        for _ in range(count):
+            link = stack.enter_context(socket.create_connection((PUBLIC, port), 60, (source, 0)))
+            link.sendall(b"\x16")
 
     def ask(self, line):
         with socket.socket(socket.AF_UNIX) as link:
@@ -202,7 +210,35 @@ def test_an_upload_does_not_block_its_client(cloud):
     assert cloud.post(NOISY, "glance", "quick", path="/v2/images") == 201
 
 
-def test_a_client_cannot_take_all_threads_of_apache(cloud):
+def test_stalled_connections_of_one_client_leave_threads_for_others(cloud):
+    """Its own next request waits, and is answered when they end."""
+    with ExitStack() as stack:
+        cloud.stall(stack, NOISY, 443, 160)
+        cloud.stall(stack, NOISY, 8443, 160)
+        cloud.start(NOISY, "public", "patient")
+        cloud.wait(queued=321 - 96 - 32, arrived=0)
+        assert cloud.post(QUIET, "public", "quick") == 201
+    assert cloud.finish() == [201]
+
+
+def test_a_flood_of_connections_leaves_room_for_others(cloud):
+    """One client is cut off. Many clients fill the public port, but never the HAProxy that the services need."""
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    with ExitStack() as stack:
+        cloud.stall(stack, NOISY, 443, 512)
+        cloud.wait(queued=512 - 96, arrived=0)
+        with pytest.raises((ConnectionError, ssl.SSLEOFError)):
+            cloud.post(NOISY, "public", "too many")
+        cloud.stall(stack, QUIET, 443, 512)
+        cloud.stall(stack, "192.0.2.203", 443, 10)
+        cloud.wait(queued=1024 - 2 * 96, arrived=0)
+        assert read("ss", "-Hltn", f"src {PUBLIC}:443").split()[1] == "10"  # not accepted
+        assert cloud.post(COMPUTE_NODE, "internal", "quick") == 201
+    cloud.wait(queued=0, arrived=1)
+
+
+def test_a_client_has_a_limited_number_of_waiting_requests(cloud):
     for _ in range(64):
         cloud.start(NOISY, "public", "slow")
     cloud.wait(queued=63, arrived=1)
