@@ -65,8 +65,8 @@ class Machine:
     networks: tuple[IPv4Network, ...] = ()
 
 
-def read_machine(address: str) -> Machine:
-    """Read a machine as root by SSH, or this one if `address` is empty. Nothing is changed.
+def read_machine(address: str, user: str) -> Machine:
+    """Read a machine by SSH as root or as a user with sudo, or this one if `address` is empty. Nothing is changed.
 
     Raises:
         ConnectError: The machine does not answer.
@@ -74,7 +74,7 @@ def read_machine(address: str) -> Machine:
     login: dict[str, Any] = {"data": {"connection": "local"}}
     if address:
         login = {"hostname": address, "connection_options": {"ssh": {"extras": {"connect_timeout": _LOGIN_SECONDS}}}}
-    data = InventoryData(origin="a machine", hosts={"machine": login}, groups={}, defaults={"username": "root"})
+    data = InventoryData(origin="a machine", hosts={"machine": login}, groups={}, defaults={"username": user})
     with open_temporary(data) as nr:
         machines = survey(nr, _read, all_hosts)
     if machines.missing:

@@ -65,6 +65,11 @@ class WatchedShell:
         """The name and the home of the login."""
         return self._shell.account
 
+    @property
+    def root(self) -> bool:
+        """Whether commands run as root."""
+        return self._shell.root
+
     def run(self, command: Command, *, timeout: float | None = None) -> Output:
         """Run a command as a part of a larger change. It is not in the report, and any exit code is accepted."""
         self._gate.require_watched("node.connection.run")

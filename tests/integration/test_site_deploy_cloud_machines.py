@@ -28,6 +28,7 @@ from nornir_stack.tasks.vm.settings import HYPERVISORS
 from tests.integration.cloud_lab import TAPS, address, enter, well
 from tests.integration.cluster_lab import measured
 from tests.integration.conftest import nornir
+from tests.integration.logins import create_logins
 from tests.integration.scans import neighbour
 from tests.unit.scripted import reasons
 
@@ -72,13 +73,16 @@ class Machines:
     folder: Path
 
     def init(self, name: str, *hosts: str, uplink: str = "bridged") -> None:
-        """Write an inventory from the real machines. Only the login is that of the lab."""
+        """Write an inventory from the real machines. The login is a user with sudo, with the key of the lab."""
+        create_logins(self.lab, *hosts)
         with nornir(self.lab, {"hypervisor": list(hosts)}) as nr:
+            for host in nr.inventory.hosts.values():
+                host.username = "ops"
             found = {address(self.lab, host): facts for host, facts in survey(nr, machine._read, all_hosts).items()}
         block = f"{self.lab.spec.network[64]}/28" if uplink == "bridged" else "203.0.113.8/29"
-        options = ["--name", "shop", "--address", ",".join(found), "--public-addresses", block]
+        options = ["--name", "shop", "--address", f"ops@{','.join(found)}", "--public-addresses", block]
         options += ["--data-interface", "data0"] if len(hosts) > 1 else ["--uplink", uplink]
-        with patch("nornir_stack.cli.init.questions.read_machine", found.get):
+        with patch("nornir_stack.cli.init.questions.read_machine", lambda address, _: found[address]):
             assert main(["init", str(self.folder / name), "--cloud", *options, "--memory", "16", "--disk", "30"]) == 0
         defaults = self.folder / name / "inventory/defaults.yaml"
         defaults.write_text(defaults.read_text().replace("    workers:", "    compute_driver: qemu\n    workers:"))

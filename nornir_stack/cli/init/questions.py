@@ -38,7 +38,7 @@ _GROUPS = ("hypervisor", "compute", "controller", "network", "storage", "ceph", 
 TAKEN_NAMES = frozenset((*_GROUPS, *_TAKEN_HOST_NAMES))
 QUESTIONS = {
     "name": "Name of the cloud",
-    "address": "Address of the machine, or of three with commas between them, or nothing for this machine",
+    "address": "[USER@]ADDRESS of the machine, or of three with commas between them, or nothing for this machine",
     "public_addresses": "Public addresses for the dashboard and for instances, such as 203.0.113.8/29 or a list, or nothing",
     "interface": "NIC of the machine at which the public addresses arrive",
     "data_interface": "NIC that connects the machines with each other, such as eno2, or a VLAN, such as eno1.99",
@@ -56,6 +56,7 @@ USUAL_NETWORKS = {
 # The upper halves of these are rare in LANs, and neither Docker nor libvirt takes them first.
 _SPARE_RANGES = tuple(map(IPv4Network, ("172.16.0.0/16", "10.200.0.0/16", "192.168.0.0/16")))
 _GUESSES = {"interface": "eth0", "host_name": "host1", "memory": "64"}
+_LOGIN = re.compile(r"((?P<user>\w[\w.-]*)@)?(?P<address>.+)", re.ASCII)
 _GIB = 1 << 30
 _MIN_MEMORY = 12  # GiB: the control VM needs 6, and the machine itself with Ceph 3
 _MAX_MEMORY = 8191  # GiB. A larger number was meant as MiB
@@ -72,6 +73,7 @@ class CloudMachine:
         name: The cloud's name.
         host: The machine's host name.
         address: Its address for SSH. Empty: the commands run on this machine.
+        user: The login on all machines.
         interface: The NIC with its public addresses. Empty: it has none for instances.
         uplink: How these addresses reach the cloud.
         networks: Those of USUAL_NETWORKS, or others where these collide.
@@ -88,6 +90,7 @@ class CloudMachine:
     name: str
     host: str
     address: str
+    user: str = "root"
     interface: str
     networks: Mapping[str, IPv4Network]
     memory: int
@@ -108,14 +111,14 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
         UsageError: An answer is not valid.
     """
     name = _parse_name(_ask(args, "name", _to_cloud_name(folder.name) or "my-cloud"))
-    addresses = _parse_addresses(_ask(args, "address"))
+    user, addresses = _parse_logins(_ask(args, "address"))
     if len(addresses) == MACHINES:
-        return _ask_for_three(args, name, addresses)
+        return _ask_for_three(args, name, user, addresses)
     if args.data_interface:
         raise UsageError("--data-interface is only valid with three machines")
 
     address = addresses[0] if addresses else ""
-    machine = _look_at(address)
+    machine = _look_at(address, user)
     public = parse_public_addresses(_ask(args, "public_addresses"))
     cloud = _describe_cloud(args, name, address, machine, public=public, mode=args.uplink or "")
     _check(cloud, machine)
@@ -123,15 +126,15 @@ def ask(args: Namespace, folder: Path) -> CloudMachine:
         print_line(describe_uplink(cloud.uplink))
     for warning in list_warnings(cloud, machine) if machine else ():
         print_line(f"Warning: {warning}")
-    return cloud
+    return replace(cloud, user=user)
 
 
-def _ask_for_three(args: Namespace, name: str, addresses: Sequence[str]) -> CloudMachine:
+def _ask_for_three(args: Namespace, name: str, user: str, addresses: Sequence[str]) -> CloudMachine:
     if args.host_name:
         raise UsageError("--host-name is only valid with one machine. Each of the three keeps its own name.")
     if args.uplink not in {None, "bridged"}:
         raise UsageError(f"--uplink: with {args.uplink}, all public addresses would depend on one machine. Choose bridged.")
-    machines = {address: _read_one_of_three(address) for address in addresses}
+    machines = {address: _read_one_of_three(address, user) for address in addresses}
     public = parse_public_addresses(_ask(args, "public_addresses"))
     hypervisors = list_hypervisors(machines, public, args.interface or "")
     data_link = parse_data_link(_ask(args, "data_interface"), machines, hypervisors)
@@ -145,7 +148,7 @@ def _ask_for_three(args: Namespace, name: str, addresses: Sequence[str]) -> Clou
         _check(on_machine, machine)
         for warning in list_warnings(on_machine, machine):
             print_line(f"Warning about {machine.name}: {warning}")
-    return replace(cloud, hypervisors=hypervisors, data_link=data_link)
+    return replace(cloud, user=user, hypervisors=hypervisors, data_link=data_link)
 
 
 def _describe_cloud(
@@ -200,10 +203,10 @@ def _ask(args: Namespace, option: str, default: str = "") -> str:
     return answer or default
 
 
-def _look_at(address: str) -> Machine | None:
+def _look_at(address: str, user: str) -> Machine | None:
     """Read the machine, and say what it has. None: it does not answer."""
     try:
-        machine = read_machine(address)
+        machine = read_machine(address, user)
     except ConnectError as error:
         print_line(f"Cannot read {address or 'this machine'}: {error}\nThe inventory marks what is only guessed.\n")
         return None
@@ -211,13 +214,13 @@ def _look_at(address: str) -> Machine | None:
     return machine
 
 
-def _read_one_of_three(address: str) -> Machine:
+def _read_one_of_three(address: str, user: str) -> Machine:
     """Read a machine, and say what it has. A bridge cannot be guessed, so it must answer."""
     try:
-        machine = read_machine(address)
+        machine = read_machine(address, user)
     except ConnectError as error:
         raise UsageError(
-            f"--address: cannot read {address}: {error}\nEach of three machines must accept `ssh root@ADDRESS`."
+            f"--address: cannot read {address}: {error}\nEach of three machines must accept `ssh {user}@ADDRESS`."
         ) from None
     _show(machine)
     return machine
@@ -331,10 +334,18 @@ def _parse_gib(option: str, text: str) -> int:
         raise UsageError(f"--{option}: expected a number of GiB, found '{text}' ({error})") from None
 
 
-def _parse_addresses(text: str) -> list[str]:
-    addresses = text.replace(",", " ").split()
-    if not all(isinstance(as_address(word), IPv4Address) for word in addresses):
-        raise UsageError(f"--address: expected the IPv4 address of the machine, found '{text}'")
+def _parse_logins(text: str) -> tuple[str, list[str]]:
+    """Return the user and the addresses. A user before one address holds for all."""
+    users, addresses = set(), []
+    for word in text.replace(",", " ").split():
+        login = _LOGIN.fullmatch(word)
+        if login is None or not isinstance(as_address(login["address"]), IPv4Address):
+            raise UsageError(f"--address: expected the IPv4 address of the machine, or USER@ADDRESS, found '{text}'")
+        if login["user"]:
+            users.add(login["user"])
+        addresses.append(login["address"])
+    if len(users) > 1:
+        raise UsageError("--address: name the same user for all machines.")
     if len(addresses) > 1 and not len(addresses) == len(set(addresses)) == MACHINES:
         raise UsageError("--address: name one machine, or three different ones. Two would stop whenever one of them does.")
-    return addresses
+    return next(iter(users), "root"), addresses

@@ -42,7 +42,7 @@ examples:
         "answers for --cloud", "The command reads the machine. In a terminal, it asks for the rest."
     )
     answers.add_argument("--name", help="the cloud's name (default: that of the folder)")
-    answers.add_argument("--address", help="the machine's address for SSH, or a list of three (default: this machine)")
+    answers.add_argument("--address", help="the machine's [USER@]ADDRESS for SSH, or a list of three (default: this machine)")
     answers.add_argument(
         "--public-addresses",
         metavar="ADDRESSES",

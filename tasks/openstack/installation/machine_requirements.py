@@ -16,6 +16,7 @@ from nornir_stack.tasks.vm.door import HYPERVISORS, VMS, check_hardware, check_n
 
 def check_machines(run: Run) -> list[str]:
     """Refuse machines whose name, hardware, network or free space does not fit. Return those that cannot try KVM yet."""
+    run.refuse(root_blockers(_read_all(run, is_root, (HYPERVISORS | NETWORK | COMPUTE | CLOUD_CEPH) - VMS, name="logins")))
     blockers = hostname_blockers(_read_all(run, read_hostname, (NETWORK | COMPUTE) - VMS, name="host names"))
     topology = get_topology(run.inventory)
     kvm_hosts = COMPUTE.resolve(run.inventory) if topology.compute_driver == "kvm" else []
@@ -37,6 +38,18 @@ def _read_all[T](run: Run, task: Callable[..., Result[T]], machines: Selector, *
     answers = run.read(task, machines, name=name)
     run.refuse(answers.unreachable_problems())
     return answers
+
+
+def is_root(task: Task) -> Result[bool]:
+    """Tell whether the commands on a host run as root."""
+    node = Node(task)
+    return node.result(node.connection.root)
+
+
+def root_blockers(logins: Mapping[str, bool]) -> list[str]:
+    """Name the hosts on which the deployment would have no rights. Its other checks would not see enough there."""
+    remedy = "Start nornir-stack with sudo if it runs on that machine. Otherwise log in as root, or as a user with sudo."
+    return [f"{host}: the commands do not run as root. {remedy}" for host, has_rights in logins.items() if not has_rights]
 
 
 def read_hostname(task: Task) -> Result[str]:

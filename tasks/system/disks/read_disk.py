@@ -86,7 +86,13 @@ class Disk:
         """Raise RefusedError if a disk is mounted or in use by swap, LVM, RAID or others."""
         uses = [f"{source} is mounted on {mount}" for mount, source in self.mounts] + [f"used by {user}" for user in self.users]
         if uses:
-            raise RefusedError(f"{self} is in use: {'; '.join(uses)}. Unmount or release the disk, or choose another one.")
+            remedy = "Unmount or release the disk, or choose another one."
+            # udev starts any RAID or volume group that it finds, so an old disk is in use as soon as it is attached.
+            if any(user.startswith(("md", "dm-")) for user in self.users):
+                remedy += (
+                    f" `lsblk {self.path}` shows its RAID or LVM. To stop an old one: vgchange -an GROUP, mdadm --stop ARRAY"
+                )
+            raise RefusedError(f"{self} is in use: {'; '.join(uses)}. {remedy}")
 
 
 @dataclass(frozen=True)

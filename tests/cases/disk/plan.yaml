@@ -126,6 +126,11 @@ an LVM physical volume in use is refused even when confirmed:
   disk: {signature: {kind: LVM2_member, uuid: F}, users: [dm-0]}
   refused: "in use: used by dm-0"
 
+the member of an old RAID is refused with the command that stops it:
+  confirm: true
+  disk: {signature: {kind: linux_raid_member, uuid: F}, users: [md127]}
+  refused: mdadm --stop
+
 a mounted disk is refused even when confirmed:
   confirm: true
   disk:

@@ -99,6 +99,14 @@ def test_a_cloud_on_another_machine(
     assert {name for name, how in rows.items() if how.startswith("ssh") and "through host1" not in how} == direct
 
 
+def test_a_machine_without_a_login_for_root(tmp_path: Path, machine: Mock) -> None:
+    """Debian's installer creates a user with sudo. The VMs still get root."""
+    assert main(["init", str(tmp_path / "shop"), "--cloud", "--address", "ops@198.51.100.7"]) == 0
+    machine.assert_called_once_with("198.51.100.7", "ops")
+    hosts = load(tmp_path / "shop/inventory").require().inventory.hosts
+    assert (hosts["host1"].username, hosts["host1"].hostname, hosts["control1"].username) == ("ops", "198.51.100.7", "root")
+
+
 def test_names_that_the_cloud_needs(tmp_path: Path, machine: Mock, capsys: pytest.CaptureFixture[str]) -> None:
     """The cloud and the machine get another name if theirs is that of a VM. The machine may have that of a group."""
     assert main(["init", str(tmp_path / "cloud"), "--cloud"]) == 0

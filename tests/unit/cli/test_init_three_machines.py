@@ -42,7 +42,7 @@ def machines(monkeypatch: pytest.MonkeyPatch) -> dict[str, Machine]:
         machine = on_network(f"192.168.1.2{number}/24", "192.168.1.1")
         found[f"192.168.1.2{number}"] = replace(machine, name=f"host{number}", wired_links=("eno1", "eno2"))
 
-    def read(address: str) -> Machine:
+    def read(address: str, _user: str) -> Machine:
         if address not in found:
             raise ConnectError("No route to host")
         return found[address]
@@ -103,6 +103,8 @@ def test_machines_that_differ(tmp_path: Path, machines: dict[str, Machine], caps
         ("--address 192.168.1.21,192.168.1.22", {}, "one machine, or three different ones"),
         ("--address 192.168.1.21,192.168.1.22,192.168.1.22", {}, "one machine, or three different ones"),
         ("--address 192.168.1.21,192.168.1.22,192.168.1.9", {}, "cannot read 192.168.1.9"),
+        ("--address ops@192.168.1.21,root@192.168.1.22,192.168.1.23", {}, "the same user"),
+        ("--address @192.168.1.21", {}, "or USER@ADDRESS"),
         ("--address 192.168.1.21 --data-interface eno2", {}, "only valid with three machines"),
         (THREE, {}, "name the NIC that connects the machines"),
         (f"{THREE} --data-interface eno1.4095", {}, "name the NIC that connects the machines"),

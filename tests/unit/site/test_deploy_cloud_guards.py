@@ -64,6 +64,13 @@ def new_site(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str,
     return site
 
 
+def test_a_login_without_rights_prevents_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A user has forgotten sudo on the machine itself."""
+    site = new_site(scripted, monkeypatch, {})
+    monkeypatch.setattr("tests.unit.scripted._Shell.root", False)
+    assert "ctl: the commands do not run as root. Start nornir-stack with sudo" in site.refusal(deploy_cloud())
+
+
 def test_a_host_that_does_not_fit_prevents_all_changes(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     """The host has no KVM, another name, or another system."""
     site = new_site(scripted, monkeypatch, {})
