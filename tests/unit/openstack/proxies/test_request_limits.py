@@ -221,6 +221,17 @@ def test_stalled_connections_of_one_client_leave_threads_for_others(cloud):
     assert cloud.finish() == [201]
 
 
+def test_connections_that_apache_has_closed_do_not_count(cloud):
+    """A pool of connections notices their end only when it needs them again."""
+    context = ssl.create_default_context(cafile=cloud.folder / "ca.pem")
+    with ExitStack() as stack:
+        for _ in range(96 + 1):
+            plain = socket.create_connection((PUBLIC, 443), 30, (NOISY, 0))
+            link = stack.enter_context(context.wrap_socket(plain, server_hostname=PUBLIC))
+            link.sendall(b"GET / HTTP/1.0\r\n\r\n")
+            assert link.recv(12) == b"HTTP/1.1 302"
+
+
 def test_a_flood_of_connections_leaves_room_for_others(cloud):
     """One client is cut off. Many clients fill the public port, but never the HAProxy that the services need."""
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
