@@ -17,8 +17,11 @@ from nornir_stack import Chain, Stage, hosts
 from nornir_stack.tasks import maintenance, neutron, nova, openstack, site
 from nornir_stack.tasks.keys import certificate_authority as authority
 from nornir_stack.tasks.openstack.proxies.https import https_site
+from nornir_stack.tasks.openstack.services.common_options import AUTHORITY
 from scripts.demo_cloud import ask_instance
-from tests.integration.cloud_lab import address, enter, well
+from tests.integration.cloud_lab import ADMIN, address, enter, well
+from tests.integration.cloud_site import ALICE
+from tests.integration.maintenance_trials import LOGIN
 from tests.integration.tenant_cloud import Cloud, can_log_in, capture, deploy_cloud, password, wait_for_answer
 from tests.integration.test_site_deploy_cloud_members import HELLO, node_of
 from tests.unit.scripted import reasons
@@ -34,6 +37,12 @@ AS_CHASSIS = (
     "ovn-sbctl --timeout=20 -p /etc/nornir-stack/ovn/host.pem -c /etc/nornir-stack/ovn/host.pem -C /etc/nornir-stack/ovn/ca.pem"
 )
 LIST_ROLES = 'for _ in $(seq 10); do curl -fsS -H "X-Auth-Token: $1" https://services.demo.internal:5000/v3/roles || exit; done'
+PAGE_NEXT_TO_TWENTY = r"""cd /root; export CURL_CA_BUNDLE=$1; : >pages
+page() { curl -s -o /dev/null -b "$1.jar" -w "$1 %{http_code}\n" https://demo.internal/horizon/project/instances/ >>pages; }
+for _ in $(seq 20); do page alice & done
+until [ -s pages ]; do sleep 0.1; done
+page admin; wait; cat pages
+"""
 DATABASE_LOGIN = (
     'MYSQL_PWD="$1" mariadb --no-defaults -h services.demo.internal -u nova "$2" --skip-ssl-verify-server-cert -e "DO 1"'
 )
@@ -140,6 +149,16 @@ def test_keystone_does_not_mix_up_two_users(cloud: Cloud) -> None:
         while not statuses.done():
             enter(cloud.lab, "host1", LIST_ROLES, token)
     assert statuses.result() == {201}
+
+
+def test_a_busy_user_of_the_dashboard_waits_alone(cloud: Cloud) -> None:
+    """Another user at the same address gets a page while most of twenty still wait. None is refused."""
+    for user, secret in (("alice", ALICE), ("admin", ADMIN)):
+        login = LOGIN.replace("username=admin", f"username={user}").replace("jar", f"{user}.jar")
+        enter(cloud.lab, "host1", f"rm -f /root/{user}.jar\n{login}", "demo.internal", secret, AUTHORITY)
+    answers = enter(cloud.lab, "host1", PAGE_NEXT_TO_TWENTY, AUTHORITY).splitlines()
+    assert sorted(answers) == ["admin 200", *["alice 200"] * 20]
+    assert answers.index("admin 200") < 14
 
 
 def test_defaults(cloud: Cloud) -> None:

@@ -21,8 +21,8 @@ pytestmark = pytest.mark.cloud
 SETTINGS = "/etc/openstack-dashboard/local_settings.py"
 LOGIN = "http://localhost/horizon/auth/login/"
 CONF = "/etc/apache2/conf-enabled/nornir-stack-mpm.conf"
-# Print the number of threads of each process that loaded Python's libraries. Apache's own processes have more than 25 threads,
-# the dashboard's have ten and a few.
+# Print the number of threads of each process that loaded Python's libraries. Apache's own processes have 25 threads and a few,
+# the dashboard's have more than 50.
 SERVING = r"""
 for p in $(pgrep apache2); do
     if grep -q 'dist-packages/.*\.so' /proc/$p/maps; then sed -n 's/^Threads:[[:space:]]*//p' /proc/$p/status; fi
@@ -99,7 +99,7 @@ def test_event_mpm_with_php_fpm(lab: Lab) -> None:
     assert "memcached" in inside(lab, f"cat {SESSIONS}")
     threads = [int(count) for count in inside(lab, SERVING).split()]
     assert threads
-    assert max(threads) < 20, threads
+    assert min(threads) > 50, threads
     inside(lab, "echo '<?php echo 6*7;' >/var/www/html/x.php")
     assert inside(lab, "curl -s http://localhost/x.php") == "42"
 

@@ -1,6 +1,7 @@
 """Install Horizon on the controller."""
 
 import json
+from pathlib import Path
 
 from nornir.core.task import Task
 
@@ -44,6 +45,8 @@ HORIZON_CONFIG.setdefault("password_validator", {"regex": ".{12,}", "help_text":
 """  # noqa: S105  settings
 OWN_SETTINGS = "/etc/openstack-dashboard/local_settings.d/_0100_nornir_stack.py"
 _KEY = "/etc/openstack-dashboard/local_settings.d/_0102_nornir_stack_key.py"
+_TURNS = "/etc/openstack-dashboard/local_settings.d/_0103_nornir_stack_turns.py"
+_USE_TURNS = '\n\nMIDDLEWARE = [*MIDDLEWARE, "openstack_dashboard.settings.take_turns"]\n'
 
 
 def dashboard_settings(topology: Topology) -> str:
@@ -73,9 +76,10 @@ def deploy_horizon(task: Task) -> None:
     system.packages(task, present=("openstack-dashboard-apache",))
     write_own_file(node, OWN_SETTINGS, dashboard_settings(topology))
     write_own_file(node, _WSGI, _WSGI_OPTION + _DOWNLOAD_NAMES)
+    write_own_file(node, _TURNS, Path(__file__).with_name("turns.py").read_text("utf-8") + _USE_TURNS)
     share_sessions(node, topology.memcached)
     block_default_site(node)
-    files = [OWN_SETTINGS, SESSIONS, _WSGI]
+    files = [OWN_SETTINGS, SESSIONS, _TURNS, _WSGI]
     if topology.is_redundant:  # the package creates a key on each host, and a session would be valid on only one
         key = Secret(literal=f"SECRET_KEY = {json.dumps(topology.password('horizon').reveal())}\n")
         write_own_file(node, _KEY, key, mode="0640", owner="root:www-data")

@@ -8,7 +8,8 @@ from nornir_stack import RefusedError
 # A process of Horizon needs 150 to 200 MB after some pages (measured: Pss 216 MB together with Apache's own processes).
 _PROCESS_BYTES = 200 << 20
 _MEMORY_SHARE = 4  # a quarter of the memory, because controllers run many other services
-_MIN_PROCESSES, _THREADS = 2, 10
+_MIN_PROCESSES = 2
+_THREADS = 50  # the requests of a busy user hold threads while they wait for their turn, and must leave some
 _THREADS_PER_CHILD = 25
 _MIN_CHILDREN = 6  # Apache's default. With fewer, the share of one client of the cloud would take all threads
 _MAX_CHILDREN = 16
@@ -37,7 +38,7 @@ def compute_sizes(memory: int, cpus: int) -> WorkerSizes:
     """Return the sizes for a host with this memory in bytes and this number of processors.
 
     >>> compute_sizes(2 << 30, 4), compute_sizes(16 << 30, 8)
-    (WorkerSizes(processes=2, threads=10, children=6), WorkerSizes(processes=16, threads=10, children=16))
+    (WorkerSizes(processes=2, threads=50, children=6), WorkerSizes(processes=16, threads=50, children=16))
     """
     share = memory // _MEMORY_SHARE
     processes = max(_MIN_PROCESSES, min(share // _PROCESS_BYTES, 2 * cpus))

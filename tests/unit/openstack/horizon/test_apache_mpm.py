@@ -102,6 +102,7 @@ def test_workers_fit_into_a_quarter_of_the_memory(gib: int, cpus: int) -> None:
     wanted = compute_sizes(gib << 30, cpus)
     assert 2 <= wanted.processes <= max(2, 2 * cpus)
     assert wanted.processes == 2 or wanted.processes * (200 << 20) <= (gib << 30) / 4
+    assert wanted.processes * wanted.threads > HTTPS_SHARE
     assert wanted.workers > HTTPS_SHARE + OBJECTS_SHARE
     assert f"MaxRequestWorkers {wanted.children * 25}\n" in event_config(wanted)
 
