@@ -48,6 +48,7 @@ GATE = {
         alone("cloud-ovn", "site_deploy_cloud_ovn"),
         alone("cloud-restore", "site_restore"),
         alone("cloud-updates", "maintenance_patch_cloud"),
+        alone("cloud-released", "site_deploy_cloud_released"),
         alone("cloud-tempest", "openstack_verify"),
         alone("cloud-of-init", "site_deploy_cloud_one_machine"),
     ),

@@ -13,7 +13,16 @@ from tests.integration.cluster_lab import measured
 _PREFIX = "tests-"
 SAVE = f"{_PREFIX}1"  # raise it when the hosts of a saved lab are prepared differently
 # The third number of each lab's network
-NUMBERS = {"notebook": 193, "old-galera": 194, "old": 195, "growth": 196, "tenant": 197, "tempest": 198, "three": 199}
+NUMBERS = {
+    "released": 192,
+    "notebook": 193,
+    "old-galera": 194,
+    "old": 195,
+    "growth": 196,
+    "tenant": 197,
+    "tempest": 198,
+    "three": 199,
+}
 
 
 def is_saved(lab):
