@@ -165,6 +165,7 @@ def test_a_volume_from_a_plain_image_becomes_an_image(cloud: Cloud) -> None:
         upload = {"os-volume_upload_image": {"image_name": "uploaded", "disk_format": "qcow2"}}
         api.block_storage.post(f"/volumes/{volume.id}/action", json=upload, raise_exc=True)
         api.image.wait_for_status(api.image.find_image("uploaded"), "active", interval=5, wait=300)
+        api.block_storage.wait_for_status(api.block_storage.get_volume(volume), "available", wait=300)
         api.delete_volume(volume.id)
 
     cloud.login("alice")(use)
