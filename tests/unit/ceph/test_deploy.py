@@ -166,7 +166,7 @@ def test_a_file_grows_after_all_osds_have_started(scripted):
     model.site.nr.inventory.hosts["c1"].data["ceph"]["file_size"] = "40G"
     report = model.site.run(ceph.deploy())
     assert not report.stage("OSDs").host("c1").changed
-    assert model.hosts["c1"].osds == {0: ("file", 40 * GIB)}
+    assert list(model.hosts["c1"].osds.values()) == [("file", 40 * GIB)]
 
 
 def test_a_file_waits_until_the_data_have_moved(scripted, monkeypatch):
@@ -176,7 +176,7 @@ def test_a_file_waits_until_the_data_have_moved(scripted, monkeypatch):
     answers = iter([["Ceph is still copying data."]])
     monkeypatch.setattr("nornir_stack.tasks.ceph.health.problems.redundancy_problems", lambda _: next(answers, []))
     assert model.site.run(ceph.deploy()).ok
-    assert model.hosts["c1"].osds == {0: ("file", 40 * GIB)}
+    assert list(model.hosts["c1"].osds.values()) == [("file", 40 * GIB)]
 
 
 def test_no_osd_stops_while_ceph_lacks_copies(scripted: Script) -> None:
@@ -184,7 +184,9 @@ def test_no_osd_stops_while_ceph_lacks_copies(scripted: Script) -> None:
     model.is_clean = False
     model.site.nr.inventory.hosts["c1"].data["ceph"]["file_size"] = "40G"
     assert "still copying" in model.site.refusal(ceph.deploy())
-    assert "still copying" in model.site.refusal(bind(system.restart_service, unit="ceph-osd@0.service"), on=hosts("c1"))
+    (number,) = model.hosts["c1"].osds
+    restart = bind(system.restart_service, unit=f"ceph-osd@{number}.service")
+    assert "still copying" in model.site.refusal(restart, on=hosts("c1"))
 
 
 def test_an_osd_that_is_no_longer_declared_stays(scripted: Script) -> None:
