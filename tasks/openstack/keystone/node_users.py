@@ -1,5 +1,6 @@
 """The users of the compute nodes in Keystone, and the user whose tokens reach them."""
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -51,8 +52,12 @@ def limited_users(inventory: Inventory) -> dict[str, tuple[str, ...]]:
     return {DELEGATE: _ALL_ROLES, **nodes}
 
 
-def register_nodes(task: Task) -> None:
-    """Give each compute node its user in Keystone, and delete the users of nodes that the inventory no longer has."""
+def register_nodes(task: Task, *, untouched: Collection[str] = ()) -> None:
+    """Give each compute node its user in Keystone, and delete the users of nodes that the inventory no longer has.
+
+    Args:
+        untouched: Declared users that stay as they are, even if they are missing.
+    """
     node, inventory = Node(task), task.nornir.inventory
     cloud, topology = OpenStackClient(node), get_topology(inventory)
     wanted = limited_users(inventory)
@@ -63,16 +68,22 @@ def register_nodes(task: Task) -> None:
     if not wanted:
         return
 
+    _create_project_and_roles(cloud, state)
+    for name, roles in wanted.items():
+        if name in untouched:
+            continue
+        set_password(cloud, topology, name, state.users, state.valid_logins)
+        for role in roles:
+            if (state.users.get(name), role) not in state.grants:
+                cloud.change(f"give the user {name} the role {role}", partial(_grant, user=name, role=role), idempotent=True)
+
+
+def _create_project_and_roles(cloud: OpenStackClient, state: _State) -> None:
     if not state.has_project:
         cloud.change(f"create the project {NODE_PROJECT}", _create_project)
     for role in _ALL_ROLES:
         if role not in state.roles:
             cloud.change(f"create the role {role}", partial(_create_role, name=role))
-    for name, roles in wanted.items():
-        set_password(cloud, topology, name, state.users, state.valid_logins)
-        for role in roles:
-            if (state.users.get(name), role) not in state.grants:
-                cloud.change(f"give the user {name} the role {role}", partial(_grant, user=name, role=role), idempotent=True)
 
 
 def delete_node_user(task: Task, *, node: str) -> None:

@@ -3,7 +3,7 @@
 import hashlib
 import json
 from base64 import b64decode
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from nornir.core.inventory import Inventory
@@ -78,14 +78,20 @@ def declared_accounts(inventory: Inventory) -> list[Account]:
     return accounts
 
 
-def rabbitmq(task: Task) -> None:
-    """Create the users in the running RabbitMQ. Delete those of former compute nodes, and guest if it has its default password."""
+def rabbitmq(task: Task, *, untouched: Collection[str] = ()) -> None:
+    """Create the users in the running RabbitMQ. Delete those of former compute nodes, and guest if it has its default password.
+
+    Args:
+        untouched: Declared users that stay as they are, even if they are missing.
+    """
     node = Node(task)
     accounts = declared_accounts(task.nornir.inventory)
     present = Definitions() if node.gate.pending else _read_definitions(node)
     if PRIVATE_VHOST not in present.vhosts:
         node.change(*_CONTROL, "add_vhost", PRIVATE_VHOST, description=f"the virtual host {PRIVATE_VHOST} of RabbitMQ")
     for account in accounts:
+        if account.name in untouched:
+            continue
         _set_password(node, account, present)
         _set_permissions(node, account, present)
 

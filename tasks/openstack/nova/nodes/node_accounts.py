@@ -20,8 +20,10 @@ def give_accounts(run: Run, controllers: Selector, node: str) -> None:
         return
     broker = _find_broker(run)
     run.stage("policies", [node_policies], controllers)
-    run.stage("users of rabbitmq", [rabbitmq], broker)
-    run.stage("users of keystone", [register_nodes], CLOUD)
+    # Another node may have been removed, although the inventory still has it. Its old passwords must not work again.
+    others = [node_account(other) for other in LIMITED_NODES.resolve(run.inventory) if other != node]
+    run.stage("users of rabbitmq", [bind(rabbitmq, untouched=others)], broker)
+    run.stage("users of keystone", [bind(register_nodes, untouched=others)], CLOUD)
 
 
 def revoke_accounts(run: Run, node: str) -> None:

@@ -87,7 +87,7 @@ def test_a_cloud_without_instances_gets_no_such_users(scripted, cloud):
 
 
 def test_the_accounts_of_a_node_exist_from_its_addition_until_its_removal(site, cloud, monkeypatch):
-    """They and their rules exist before the node gets its files. Those of the other node stay."""
+    """They and their rules exist before the node gets its files. The other node may have been removed, and gets none."""
     for name in ("c1", "n1", "n2"):
         has_firewall(site[name], monkeypatch)
     Cell(site["c1"], monkeypatch)
@@ -98,7 +98,11 @@ def test_the_accounts_of_a_node_exist_from_its_addition_until_its_removal(site, 
     files = next(number for number, change in enumerate(site.changes) if change.endswith("neutron.conf"))
     for needed in (policy_file("neutron"), f"the user {N1} of RabbitMQ", f"create the user {N1}"):
         assert any(needed in change for change in site.changes[:files])
+    assert (users_of(cloud), set(broker.hashes)) == ({DELEGATE, N1}, {"openstack", N1})
 
+    assert site.run(register_nodes, on=CLOUD).ok
+    broker.set_password(N2, "a word")
+    assert site.run(give(node="n1")).changed == ()
     cloud.state.at("n1").update(DRAINED)
     assert site.run(remove_node(node="n1")).ok
     assert users_of(cloud) == {DELEGATE, N2}
