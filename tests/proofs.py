@@ -112,7 +112,10 @@ GATE = {
                 " vm_deploy vm_boot_loader vm_libvirt vm_deploy_uplinks vm_create_cloud_init cli_init"
             ),
         ),
-        alone("ceph-and-vms", "ceph_deploy ceph_replace vm_deploy_debian hosts_set_up_by_others monitoring_deploy"),
+        alone(
+            "ceph-and-vms",
+            "ceph_deploy ceph_replace vm_deploy_debian openstack_tunnels hosts_set_up_by_others monitoring_deploy",
+        ),
     ),
 }
 PARTS = tuple(part for story in GATE.values() for part in story)

@@ -32,6 +32,7 @@ from nornir_stack.tasks.openstack.mariadb.keepalive import set_tcp_keepalive
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, expected_agents, network_node
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN, OVN_UNIT, open_ovn_databases, prepare_ovn
 from nornir_stack.tasks.openstack.neutron.ovn_sync import finish_ovn_rebuild
+from nornir_stack.tasks.openstack.neutron.tunnel_encryption import encrypt_tunnels
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.nodes.node_accounts import refuse_missing_accounts
 from nornir_stack.tasks.openstack.proxies.access_files import write_access_files
@@ -102,7 +103,7 @@ def deploy(run: Run, *, horizon: bool = True, timeout: Duration = 180.0) -> None
     If the inventory has hosts of the role ceph, images, volumes and the disks of instances are in Ceph. An existing cloud cannot change
     this, nor its network driver. With Ceph and OVN, a cloud can have three controllers, from the start or later.
 
-    Each host gets the rules of `openstack.deploy_firewall` before its services start.
+    Each host gets the rules of `openstack.deploy_firewall` before its services start. WireGuard encrypts the tunnels between machines.
 
     Args:
         horizon: Install the dashboard too.
@@ -290,6 +291,7 @@ def _deploy_nodes(run: Run, topology: Topology, timeout: float) -> None:
     """Install the network, compute and storage nodes. Storage is installed while the agents of the others start."""
     agents = expected_agents(run.inventory)
     if agents:
+        encrypt_tunnels(run)
         run.stage("network", [network_node], NETWORK | COMPUTE)
         move_volumes(run)  # before nova-compute starts the instances of a restored cloud
         run.stage("compute", [compute_node], COMPUTE)

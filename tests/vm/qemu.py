@@ -39,6 +39,7 @@ class VmSpec:
     """A VM that QEMU can boot: a kernel and one disk.
 
     `identity` is the private key to log in as root. `host_key` is the public key of the VM's sshd.
+    `devices` are more arguments for QEMU.
     """
 
     kernel: Path
@@ -50,6 +51,7 @@ class VmSpec:
     accelerator: str
     cpus: int = 2
     memory_mib: int = 4096
+    devices: tuple[str, ...] = ()
 
     @contextmanager
     def boot(self) -> Iterator[RunningVm]:
@@ -78,6 +80,7 @@ class VmSpec:
             *("-drive", f"file={self.disk},format=raw,if=none,id=root,cache=unsafe,discard=unmap"),
             *("-device", "virtio-blk-pci,drive=root,serial=root"),
             *("-netdev", f"{net},id=net", "-device", "virtio-net-pci,netdev=net,romfile=", "-device", "virtio-rng-pci"),
+            *self.devices,
         ]
 
 

@@ -14,8 +14,14 @@ restore() {
     if [ -e "$save$1" ]; then cp -a "$save$1" "$1"; fi
 }
 
+# These routes would go on refusing the tunnels in clear text.
+if [ -e /etc/nornir-stack/tunnel-peers ]; then
+    for family in -4 -6; do ip "$family" route flush table 6181 2>/dev/null || :; done
+fi
+
 cd /etc/systemd/system
-for file in nornir-stack-*-address.service haproxy-openstack.service galera-health* mariadb.service.d/nornir-stack-*; do
+for file in nornir-stack-*-address.service nornir-stack-tunnels.service haproxy-openstack.service galera-health* \
+    mariadb.service.d/nornir-stack-*; do
     if [ -e "$file" ] && [ ! -e "$save$PWD/$file" ]; then
         case $file in
         */* | *@*) ;;
@@ -27,7 +33,7 @@ done
 
 for name in keystone glance placement nova neutron cinder swift gnocchi ceilometer octavia openstack-dashboard apache2 mysql \
     rabbitmq memcached.conf default/openstack default/ovn-central haproxy/openstack.cfg \
-    nornir-stack/https nornir-stack/galera nornir-stack/ports.nft; do
+    nornir-stack/https nornir-stack/galera nornir-stack/ports.nft nornir-stack/tunnel-peers; do
     restore "/etc/$name"
 done
 cat "$save/etc/hosts" >/etc/hosts # in a container it is a mount point

@@ -69,6 +69,11 @@ def require_own_switch(node: Node, topology: Topology) -> None:
         require_own_chassis(node, *topology.addresses)
 
 
+def has_kernel_datapath(node: Node) -> bool:
+    """Tell whether Open vSwitch can use the kernel. In a container without its module, it runs in userspace."""
+    return observe(node, sh(_HAS_KERNEL_MODULE, label="find Open vSwitch's kernel module"), exit_codes=None).ok
+
+
 def network_node(task: Task) -> None:
     """Install Open vSwitch with OVN or with Neutron's agents. Only network nodes connect the cloud to the outside."""
     node, topology = Node(task), get_topology(task.nornir.inventory)
@@ -77,9 +82,9 @@ def network_node(task: Task) -> None:
     network = task.host.has_parent_group("network")
     system.packages(task, present=(neutron.NETWORK_PACKAGES if network else neutron.COMPUTE_PACKAGES)[topology.network_driver])
     node.run_task(open_vswitch)
-    kernel = observe(node, sh(_HAS_KERNEL_MODULE, label="find Open vSwitch's kernel module"), exit_codes=None)
+    kernel = has_kernel_datapath(node)
     if topology.network_driver == "ovn":
-        node.run_task(join_chassis, kernel=kernel.ok)
+        node.run_task(join_chassis, kernel=kernel)
         node.run_task(bridge_mappings)
         if COMPUTE.matches(task.host):
             node.run_task(metadata_agent)
@@ -87,7 +92,7 @@ def network_node(task: Task) -> None:
     configuration = neutron.agent_configuration(
         topology if network else topology.for_compute_node(node.name),
         address_of(task.host),
-        kernel=kernel.ok,
+        kernel=kernel,
         network=network,
         controller=task.host.has_parent_group("controller"),
     )

@@ -13,6 +13,7 @@ from nornir_stack.tasks.openstack.firewall.deploy import deploy_firewall
 from nornir_stack.tasks.openstack.hosts.systems import SYSTEM, read_system, system_blockers
 from nornir_stack.tasks.openstack.neutron.agents import agent_problems, agent_status, network_node
 from nornir_stack.tasks.openstack.neutron.compute_bridges import compute_bridges
+from nornir_stack.tasks.openstack.neutron.tunnel_encryption import encrypt_tunnels
 from nornir_stack.tasks.openstack.nova.nodes.compute_node import compute_node, discover_hosts
 from nornir_stack.tasks.openstack.nova.nodes.deregister import COMPUTE_UNITS, deregister_node, stop_compute_services
 from nornir_stack.tasks.openstack.nova.nodes.drain_evacuate_blockers import (
@@ -94,6 +95,7 @@ def add_node(run: Run, *, node: str) -> None:
         give_accounts(run, controllers, node)
         run.stage("names", [system.hosts_file], hosts(node))  # it reaches the services by the name of the virtual IP
         run.stage("CA", [trust_authority], hosts(node))
+        encrypt_tunnels(run, lost=[*down, *dead])
         run.stage("network", [network_node], hosts(node))
         if node not in NETWORK.resolve(run.inventory):
             run.stage("bridges", [compute_bridges], hosts(node))

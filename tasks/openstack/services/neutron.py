@@ -50,6 +50,8 @@ NORTHBOUND_PORT, SOUTHBOUND_PORT = 6641, 6642  # of OVN's databases
 # At SOUTHBOUND_PORT a chassis may change only its own rows. Controllers need a port without that limit.
 SOUTHBOUND_ADMIN_PORT = 16642
 CONTROLLER_PORTS = {"nb": NORTHBOUND_PORT, "sb": SOUTHBOUND_ADMIN_PORT}
+TUNNEL_PORTS = {"openvswitch": 4789, "ovn": 6081}  # by network driver, for UDP
+WIREGUARD_PORT = 6181  # not WireGuard's usual one, which the operator's own VPN may have
 OVN_FOLDER = "/etc/nornir-stack/ovn"
 OVN_AUTHORITIES = f"{OVN_FOLDER}/authorities.pem"  # on a controller: the CA of the controllers, and that of the chassis
 # By network driver. The switch agent controls Open vSwitch on each network and compute node.
@@ -221,10 +223,13 @@ def agent_configuration(topology: TopologyValues, address: str, *, kernel: bool,
 
 
 def _ports(topology: TopologyValues) -> tuple[Port, ...]:
+    tunnels = f"{TUNNEL_PORTS[topology.network_driver]}/udp"
+    encrypted = Port("WireGuard", f"{WIREGUARD_PORT}/udp", "nodes", "nodes", all_addresses=True)
     if topology.network_driver != "ovn":
-        return (Port("VXLAN tunnels", "4789/udp", "nodes", "nodes", all_addresses=True),)
+        return (Port("VXLAN tunnels", tunnels, "nodes", "nodes", all_addresses=True), encrypted)
     return (
-        Port("Geneve tunnels", "6081/udp", "nodes", "nodes", all_addresses=True),
+        Port("Geneve tunnels", tunnels, "nodes", "nodes", all_addresses=True),
+        encrypted,
         Port("OVN southbound", f"{SOUTHBOUND_PORT}/tcp", "controller", "nodes", all_addresses=True),
         Port("OVN", f"{NORTHBOUND_PORT}/tcp", "controller", "controller", all_addresses=True),
         Port("OVN", f"{SOUTHBOUND_ADMIN_PORT}/tcp", "controller", "controller", all_addresses=True),

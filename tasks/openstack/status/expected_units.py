@@ -8,6 +8,7 @@ from nornir_stack.tasks.loadbalancer.door import LAN_WATCH_UNIT, VIRTUAL_IP_UNIT
 from nornir_stack.tasks.openstack.declared.cloud_host import CLOUD_BALANCERS, CLOUD_DB
 from nornir_stack.tasks.openstack.neutron.ovn import CENTRAL_UNITS
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import OVN_UNIT
+from nornir_stack.tasks.openstack.neutron.tunnel_encryption import TUNNELS_UNIT
 from nornir_stack.tasks.openstack.nova.nodes.migration_access import UNIT as MIGRATION_UNIT
 from nornir_stack.tasks.openstack.proxies.haproxy import PROXY_UNIT
 from nornir_stack.tasks.openstack.rabbitmq.cluster import RABBITMQ_UNIT
@@ -21,7 +22,7 @@ from nornir_stack.tasks.openstack.topology import COMPUTE, CONTROLLER, NETWORK, 
 
 _OPEN_VSWITCH = ("ovsdb-server", "ovs-vswitchd", "openvswitch-switch")
 # They count only where they start at boot. Most come with the package of another service.
-_HELPERS = (*VIRTUAL_IP_UNITS, LAN_WATCH_UNIT, "ceph-crash", "virtlockd", "iscsid", "tgt", MIGRATION_UNIT)
+_HELPERS = (*VIRTUAL_IP_UNITS, LAN_WATCH_UNIT, "ceph-crash", "virtlockd", "iscsid", "tgt", MIGRATION_UNIT, TUNNELS_UNIT)
 # The part of the cloud that a host cannot serve without the unit. Other units only work in the background.
 _PARTS = {
     redundancy.VIRTUAL_IPS: (*VIRTUAL_IP_UNITS, "haproxy", "keepalived", PROXY_UNIT),
@@ -32,7 +33,7 @@ _PARTS = {
     redundancy.DATABASE: (*MEMBER_UPKEEP.cluster_units, HEALTH_SOCKET),
     redundancy.MESSAGES: (RABBITMQ_UNIT.name, "epmd"),
     redundancy.NETWORKS: ("ovn-ovsdb-server-nb", "ovn-ovsdb-server-sb"),
-    redundancy.GATEWAYS: ("ovs-vswitchd", neutron.OVN_CONTROLLER, neutron.L3_AGENT),
+    redundancy.GATEWAYS: ("ovs-vswitchd", neutron.OVN_CONTROLLER, neutron.L3_AGENT, TUNNELS_UNIT),
     redundancy.INSTANCES: ("nova-compute", "libvirtd"),
     redundancy.DISKS: ("ceph-mon@", "ceph-osd@"),
     redundancy.OBJECTS: ("swift-proxy", *(f"swift-{kind}" for kind in SERVERS)),

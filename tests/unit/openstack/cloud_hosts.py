@@ -100,11 +100,12 @@ def run_script(command: Command, folder: Path, programs: Mapping[str, str], path
 
 
 def has_firewall(host: ScriptedHost, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let a host have the declared rules and the right owners of its files already."""
+    """Let a host have the declared rules, encrypted tunnels and the right owners of its files already."""
     for read in ("read addresses and routes", "read the firewall", "read owners and modes", "look for the CA among"):
         host.answer(read)
     host.answer("read the state of packages", lambda command: "".join(f"ii \t{name}\t1\n" for name in command.argv[4:]))
     monkeypatch.setattr("nornir_stack.tasks.openstack.firewall.deploy._load", lambda *_: None)
+    monkeypatch.setattr("nornir_stack.tasks.openstack.nova.manage_nodes.encrypt_tunnels", lambda *_, **__: None)
 
 
 class Units:

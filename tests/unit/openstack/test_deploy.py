@@ -47,6 +47,7 @@ STEPS = [
     "cloud1: register_services",
     *(f"ctl: deploy_service {name}" for name in ("glance", "placement", "nova", "neutron", "cinder", "gnocchi")),
     "ctl: finish_ovn_rebuild",
+    "n1: encrypt_tunnels",
     "n1: network_node",
     "n1: compute_node",
     "st1: prepare_storage",
@@ -94,6 +95,9 @@ def new_cloud(scripted: Script, monkeypatch: pytest.MonkeyPatch, roles: dict[str
     for name in CHECKS.split():
         stand_in(monkeypatch, getattr(steps, name), lambda *_, **__: [])
     monkeypatch.setattr(steps, "deploy_firewall", lambda: Chain("firewall"))
+    monkeypatch.setattr(
+        steps, "encrypt_tunnels", lambda run: run.stage("tunnels", [note_task("encrypt_tunnels")], steps.COMPUTE)
+    )
     last = Chain("endpoints", Stage("check", [note_task("check_endpoints")], hosts("cloud1")))
     monkeypatch.setattr(steps, "check_endpoints", lambda: last)
     ports = {9292: "image", 8778: "placement", 8774: "compute", 9696: "network", 8776: "volume", 8041: "metric"}

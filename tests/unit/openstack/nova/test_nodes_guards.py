@@ -644,6 +644,7 @@ def growing(scripted: Script, monkeypatch: pytest.MonkeyPatch) -> Site:
     monkeypatch.setattr(nodes, "check_secret", lambda task: Node(task).result())
     monkeypatch.setattr(nodes, "agent_status", lambda task: Node(task).result(()))
     monkeypatch.setattr(nodes, "agent_problems", lambda *_, **__: [])
+    monkeypatch.setattr(nodes, "encrypt_tunnels", lambda *_, **__: None)
     firewall = note_task("firewall")
     monkeypatch.setattr(
         nodes, "deploy_firewall", lambda lost: Chain("firewall", Stage("close", [firewall], COMPUTE - hosts(*lost)))
@@ -656,6 +657,15 @@ def test_a_new_node_is_closed_and_trusts_the_cloud_before_its_services_start(gro
     assert growing.run(add_node(node="n1")).ok
     assert sorted(growing.changes[:2]) == ["n1: firewall", "n2: firewall"]
     assert growing.changes[2:5] == ["n1: hosts_file", "n1: trust_authority", "n1: network_node"]
+
+
+def test_the_tunnels_are_encrypted_before_a_new_node_has_any(growing: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    def encrypt_tunnels(run, *, lost):
+        run.stage("tunnels", [note_task("encrypt")], nodes.COMPUTE - hosts(*lost), serial=1)
+
+    monkeypatch.setattr(nodes, "encrypt_tunnels", encrypt_tunnels)
+    assert growing.run(add_node(node="n1")).ok
+    assert growing.changes[4:7] == ["n1: encrypt", "n2: encrypt", "n1: network_node"]
 
 
 def test_no_node_is_added_if_a_controller_cannot_confirm_the_secret(growing: Site, monkeypatch: pytest.MonkeyPatch) -> None:
