@@ -69,6 +69,7 @@ CLOUD_PACKAGES = (
     "qemu-system-modules-spice",
     "restic",
     "swift-object-expirer",
+    "wireguard-tools",
 )
 # Hosts with these roles have the image `cloud` by default. OpenStack's services take minutes to install.
 _CLOUD_ROLES = ("controller", "network", "compute", "storage")
