@@ -15,7 +15,7 @@ from nornir.core import Nornir
 from nornir.core.configuration import Config, LoggingConfig
 from nornir.core.inventory import ConnectionOptions, Defaults, Group, Groups, Host, Hosts, Inventory, ParentGroups
 
-from nornir_stack import Run, Secret, chain, role
+from nornir_stack import Chain, Node, Run, Secret, Stage, chain, hosts, role
 from nornir_stack.connections.plugins import register_connections
 from nornir_stack.execution.runner import StackRunner
 from nornir_stack.lab.host_system import run as run_here
@@ -24,6 +24,8 @@ from nornir_stack.lab.keys import create_key_pair
 from nornir_stack.tasks.openstack.conversion import way_back
 from nornir_stack.tasks.openstack.neutron import tunnel_encryption
 from nornir_stack.tasks.openstack.neutron.tunnel_encryption import TUNNELS_UNIT, encrypt_tunnels
+from nornir_stack.tasks.openstack.status.broken_units import Fault, read_broken_units
+from nornir_stack.tasks.openstack.status.expected_units import optional_units
 from tests.integration.hypervisors import problem
 from tests.vm import image, qemu
 
@@ -59,6 +61,11 @@ BLOCK = "nft 'add table ip wall; add chain ip wall in { type filter hook input p
 @chain("tunnels", hosts=role("compute"))
 def tunnels(run: Run, *, lost: tuple[str, ...] = ()) -> None:
     encrypt_tunnels(run, lost=lost)
+
+
+def broken_units(task):
+    node = Node(task)
+    return node.result(read_broken_units(node, optional_units(), required=()).broken)
 
 
 @dataclass
@@ -103,10 +110,10 @@ def build_vm(folder: Path, tree: Path, number: int, cable: str) -> qemu.VmSpec:
 def nornir_for(vms) -> Nornir:
     register_connections()
     defaults = Defaults(data={"openstack": {"secret": Secret(literal=uuid4().hex)}})
-    groups, hosts = Groups(compute=Group("compute", defaults=defaults)), Hosts()
+    groups, nodes = Groups(compute=Group("compute", defaults=defaults)), Hosts()
     for number, vm in vms.items():
         extras = {"known_hosts": str(vm.known_hosts), "client_keys": [str(vm.identity)], "config": [], "connect_timeout": 90}
-        hosts[f"node{number}"] = Host(
+        nodes[f"node{number}"] = Host(
             f"node{number}",
             hostname="127.0.0.1",
             port=vm.port,
@@ -116,7 +123,7 @@ def nornir_for(vms) -> Nornir:
             connection_options={"ssh": ConnectionOptions(extras=extras)},
             defaults=defaults,
         )
-    return Nornir(Inventory(hosts, groups, defaults), Config(logging=LoggingConfig(enabled=False)), runner=StackRunner(2))
+    return Nornir(Inventory(nodes, groups, defaults), Config(logging=LoggingConfig(enabled=False)), runner=StackRunner(2))
 
 
 @pytest.fixture(scope="module")
@@ -181,6 +188,8 @@ def test_a_restart_of_networkd_keeps_the_routes(site) -> None:
 def test_without_wireguard_nothing_is_sent(site) -> None:
     site.vms[1].read(f"systemctl stop {TUNNELS_UNIT}")
     assert site.send() == (False, False)
+    report = Chain("status", Stage("units", [broken_units], hosts("node1"))).run(site.nr)
+    assert report.value(broken_units, "node1") == {TUNNELS_UNIT: Fault.STOPPED}
     assert site.encrypt().changed == (f"connect tunnels node1: systemctl start -- {TUNNELS_UNIT}",)
     site.assert_encrypted()
 
@@ -204,12 +213,12 @@ def test_a_new_secret_gives_new_keys(site) -> None:
 
 
 def test_a_lost_node_is_routed_until_it_leaves_the_inventory(site) -> None:
-    hosts = site.nr.inventory.hosts
-    hosts["node3"] = Host("node3", hostname="172.16.1.3", groups=hosts["node1"].groups, defaults=site.nr.inventory.defaults)
+    nodes = site.nr.inventory.hosts
+    nodes["node3"] = Host("node3", hostname="172.16.1.3", groups=nodes["node1"].groups, defaults=site.nr.inventory.defaults)
     site.vms[2].read("echo 172.16.1.3 >>/etc/nornir-stack/tunnel-peers")
     site.encrypt(lost=("node3",))
     assert "dev ns-tunnels" in site.vms[1].read("ip route get 172.16.1.3 ipproto udp dport 6081")
-    del hosts["node3"]
+    del nodes["node3"]
     site.encrypt()
     assert "172.16.1.3" not in site.vms[1].read("ip route show table all; wg show")
     site.assert_encrypted()
