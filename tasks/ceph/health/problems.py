@@ -10,6 +10,7 @@ from nornir_stack.tasks.ceph.space_limits import FULL
 
 MORE_SPACE = "Delete volumes, snapshots or images, or add space in the inventory (ceph: disks, file_size) and run ceph.deploy."
 NO_ANSWER = "The monitors of Ceph do not answer. To start them, run ceph.deploy."
+_PAUSED = "Ceph is paused, so instances wait for their disks. Run `ceph osd unpause` on one of its hosts."
 _ALMOST_FULL = frozenset({"OSD_BACKFILLFULL", "POOL_BACKFILLFULL"})
 _FILLING = frozenset({"OSD_NEARFULL", "POOL_NEARFULL"})
 # These are only warnings for Ceph, but one more failure may stop it, or its space is unknown.
@@ -25,7 +26,7 @@ def cluster_problems(state: CephState) -> list[str]:
     """List what stops clients, or soon will."""
     if not state.health:
         return [NO_ANSWER]
-    problems = []
+    problems = [_PAUSED] if state.is_paused else []
     if state.is_full:
         problems.append(f"Ceph is full ({_percent(state.fullest)}), and has stopped all writes. Run ceph.unfreeze.")
     elif _ALMOST_FULL.intersection(state.checks):
@@ -81,7 +82,7 @@ def describe_effect(states: Survey[CephState]) -> tuple[str, bool]:
         return "Storage down: Ceph does not answer, so instances wait for their disks.", True
     if state.is_full:
         return "Storage down: Ceph is full, so instances that write are frozen.", True
-    if "PG_AVAILABILITY" in state.checks or (down and len(down) >= state.copies):
+    if state.is_paused or "PG_AVAILABILITY" in state.checks or (down and len(down) >= state.copies):
         return "Storage down: data are not available, so instances wait for their disks.", True
     if down:
         return f"Storage degraded: Ceph works with {len(states.hosts) - len(down)} of {len(states.hosts)} hosts.", False

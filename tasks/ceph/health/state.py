@@ -36,6 +36,7 @@ class CephState:
         limits: The shares of an OSD at which Ceph warns, stops moving data, and stops all writes.
         fullest: The used share of the fullest OSD.
         is_clean: All data have all their copies.
+        is_paused: An operator has stopped reads or writes.
     """
 
     COLUMNS: ClassVar = ("health", "own_osds")
@@ -50,6 +51,7 @@ class CephState:
     used: int = 0
     total: int = 0
     is_clean: bool = False
+    is_paused: bool = False
 
     @property
     def full_ratio(self) -> float:
@@ -68,7 +70,7 @@ class CephState:
     @property
     def serves_clients(self) -> bool:
         """Whether the cluster takes writes, and all OSDs of this host work."""
-        return bool(self.health) and not self.is_full and set(self.own_osds.values()) <= {"active"}
+        return bool(self.health) and not (self.is_full or self.is_paused) and set(self.own_osds.values()) <= {"active"}
 
 
 def cluster_state(task: Task) -> Result[CephState]:
@@ -108,6 +110,7 @@ def parse_state(text: str) -> CephState:
         used=space["bytes_used"],
         total=space["bytes_total"],
         is_clean=_is_clean(answers.get("groups", {}), osd_map["pools"]),
+        is_paused="pause" in osd_map.get("flags", ""),  # pauserd or pausewr
     )
 
 

@@ -68,6 +68,7 @@ class CephModel:
         self.applications: dict[str, dict[str, Any]] = {"own": {"rbd": {}}}
         self.limits = {"nearfull": 0.7, "backfillfull": 0.8, "full": 0.85}
         self.fullest, self.is_clean = 0.1, True
+        self.map_flags = "sortbitwise"
         for name in settings:
             self._answer(name)
 
@@ -153,7 +154,7 @@ class CephModel:
         ]
         answers = {
             "status": {"health": {"status": "HEALTH_WARN" if checks else "HEALTH_OK", "checks": health}, "pgmap": space},
-            "map": {"pools": pools, **{f"{name}_ratio": share for name, share in self.limits.items()}},
+            "map": {"pools": pools, "flags": self.map_flags, **{f"{name}_ratio": share for name, share in self.limits.items()}},
             "groups": {"pg_stats": [group]},
             "usage": {"nodes": [{"utilization": self.fullest * 100}]},
         }

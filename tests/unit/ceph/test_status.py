@@ -37,6 +37,14 @@ def test_ceph_fills(scripted: Script, fullest: float, exit_code: int, answer: st
     assert report.is_outage == ("ceph.unfreeze" in [failure.remedy for failure in find_failures(report)])
 
 
+def test_a_paused_ceph_is_down(scripted: Script) -> None:
+    """Ceph itself only warns."""
+    model = deployed(scripted, c1=FILE)
+    model.map_flags = "pauserd,pausewr,sortbitwise"
+    report = model.site.run(ceph.status(), dry_run=True)
+    assert (report.is_outage, "ceph osd unpause" in reasons(report)) == (True, True)
+
+
 @pytest.mark.parametrize(("pool", "applications", "exit_code"), [("new", ["rbd"], 0), (".mgr", [], 0), ("new", [], 3)])
 def test_only_a_pool_that_stays_without_an_application_is_reported(
     scripted: Script, pool: str, applications: list[str], exit_code: int
