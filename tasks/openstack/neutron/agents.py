@@ -53,6 +53,7 @@ class Agent:
         alive: The agent still reports to the cloud.
         mappings: Physical network to bridge. Only Open vSwitch agents and ovn-controller have mappings.
         forced_down: Nova ignores the reports of this service, since an evacuation.
+        disabled: The scheduler gives this service no new work.
     """
 
     host: str
@@ -60,6 +61,7 @@ class Agent:
     alive: bool
     mappings: Mapping[str, str]
     forced_down: bool = False
+    disabled: bool = False
 
 
 def require_own_switch(node: Node, topology: Topology) -> None:
@@ -134,7 +136,9 @@ def agent_status(task: Task) -> Result[tuple[Agent, ...]]:
 def _list_agents(cloud: Any) -> tuple[Agent, ...]:
     agents = [Agent(agent.host, agent.binary, bool(agent.is_alive), _mappings_of(agent)) for agent in cloud.network.agents()]
     services = [
-        Agent(service.host, service.binary, service.state == "up", {}, forced_down=bool(service.is_forced_down))
+        Agent(
+            service.host, service.binary, service.state == "up", {}, bool(service.is_forced_down), service.status == "disabled"
+        )
         for service in cloud.compute.services()
     ]
     return (*agents, *services)

@@ -17,6 +17,7 @@ from nornir_stack.tasks.openstack.topology import get_topology
 
 _VOLUME = "cinder-volume"
 _CINDER_PROGRAMS = ("cinder-scheduler", _VOLUME, BACKUP)
+_TAKE_WORK = {"nova-compute": ("instances", "compute"), _VOLUME: ("volumes", "volume"), BACKUP: ("backups", "volume")}
 _CONDUCTOR = "nova-conductor"  # it stores the reports of nova-compute
 
 
@@ -26,11 +27,13 @@ class ApiAnswer:
 
     Attributes:
         silent: Host and unit of each program that has stopped to report. One that others need comes first.
+        closed: What tenants cannot create, because all its services are disabled.
     """
 
     problems: tuple[str, ...]
     silent: tuple[tuple[str, str], ...] = ()
     warnings: tuple[str, ...] = ()
+    closed: tuple[str, ...] = ()
 
 
 def ask_apis(inventory: Inventory, found: Mapping[str, HostParts]) -> BoundTask[ApiAnswer]:
@@ -58,15 +61,28 @@ def check_apis(task: Task, *, expected: Sequence[tuple[str, str]], ceph_host: st
         warnings += cloud.read("the addresses of the provider networks", describe_full_networks)
     if topology.has_volumes:
         for service in cloud.read("Cinder's services", lambda api: list(api.block_storage.services())):
-            host = service.host.partition("@")[0]
-            agents.append(Agent(ceph_host if host == CEPH_BACKEND else host, service.binary, service.state == "up", {}))
+            name = service.host.partition("@")[0]
+            host = ceph_host if name == CEPH_BACKEND else name
+            agents.append(Agent(host, service.binary, service.state == "up", {}, disabled=service.status == "disabled"))
     agents.sort(key=lambda agent: agent.alive)  # of two entries for a program, the last one counts
     alive = {(agent.host, agent.binary): agent.alive or agent.forced_down for agent in agents}
     silent = [(host, binary) for host, binary in expected if alive.get((host, binary)) is False]
     silent.sort(key=lambda program: program[1] != _CONDUCTOR)
     problems = agent_problems(Survey({node.name: tuple(agents)}), expected=expected)
     units = tuple((host, f"{binary}.service") for host, binary in silent)
-    return node.result(ApiAnswer(tuple(problems), units, tuple(warnings)))
+    return node.result(ApiAnswer(tuple(problems), units, tuple(warnings), _describe_disabled(agents)))
+
+
+def _describe_disabled(agents: Sequence[Agent]) -> tuple[str, ...]:
+    problems = []
+    for binary, (work, command) in _TAKE_WORK.items():
+        running = [agent for agent in agents if agent.binary == binary and agent.alive]
+        if running and all(agent.disabled for agent in running):
+            problems.append(
+                f"Tenants get no new {work}, because each {binary} is disabled. `openstack {command} service list` shows the hosts."
+                f" Enable one with `openstack {command} service set --enable HOST {binary}`."
+            )
+    return tuple(problems)
 
 
 def describe_full_networks(cloud: Any) -> list[str]:

@@ -79,7 +79,7 @@ def report_status(run: Run, *, read_pause: ReadPause) -> CloudStatus:
         clouds = _read_apis(run, found)
         is_outage = bool(clouds.missing or public_problems)
         problems += [*clouds.missing_problems(), *public_problems]
-        problems += [problem for cloud in clouds.values() for problem in cloud.problems]
+        problems += [problem for cloud in clouds.values() for problem in (*cloud.problems, *cloud.closed)]
         hung += [program for cloud in clouds.values() for program in cloud.silent]
     if not is_outage and (silent := [host for host in COMPUTE.resolve(inventory) if host in found.missing]):
         compute = run.read(list_compute_nodes, CLOUD, name="instances", allow_missing=True)
@@ -161,6 +161,8 @@ def _choose_remedy(found: Survey[HostParts], parts: Sequence[Part], hung: Sequen
     down = [part.name for part in parts if len(part.working) < len(part.machines)]
     if DATABASE in down:
         return "galera.recover"
+    if faults := [fault for own in found.values() for fault in own.faults]:
+        return next((fault.remedy for fault in faults if fault.remedy), "")
     for own in found.values():
         if own.ceph_problems:
             return advised_chain(own.ceph_problems[0]) or "ceph.status"

@@ -22,6 +22,7 @@ from nornir_stack.tasks.openstack.services.common_options import LOOPBACK
 from nornir_stack.tasks.openstack.services.neutron import L3_AGENT, OVN_CONTROLLER
 from nornir_stack.tasks.openstack.services.swift import OBJECT_STORE
 from nornir_stack.tasks.openstack.status.clusters import cloud_clusters
+from nornir_stack.tasks.openstack.status.equipment import EquipmentFault, find_equipment_faults
 from nornir_stack.tasks.openstack.status.status_headline import Part, part_problems
 from nornir_stack.tasks.openstack.swift.replication import is_replicated
 from nornir_stack.tasks.openstack.swift.rings import SERVERS, get_layout, ring_status
@@ -41,6 +42,7 @@ from nornir_stack.tasks.vm.door import machine_of
 
 VIRTUAL_IPS, APIS, DATABASE, MESSAGES = "virtual IPs", "APIs", "database", "messages"
 NETWORKS, GATEWAYS, INSTANCES, DISKS, OBJECTS = "networks", "gateways", "compute", "disks", "objects"
+_PART_OF_EQUIPMENT = {"address": VIRTUAL_IPS, "nic": GATEWAYS, "folder": OBJECTS}
 _RETURN_SECONDS = 3600.0  # Ceph copies what a machine has missed, and a member may need an SST
 
 
@@ -53,6 +55,7 @@ class HostParts:
         silent: Units that do not answer a request. Only the first, because each further one may take a whole timeout.
         has_virtual_ip: The host has the internal virtual IP.
         ceph_problems: What `ceph.status` would report about the cluster.
+        faults: Why a part does not work although its programs run.
     """
 
     working: tuple[str, ...]
@@ -60,6 +63,7 @@ class HostParts:
     silent: tuple[str, ...] = ()
     has_virtual_ip: bool = False
     ceph_problems: tuple[str, ...] = ()
+    faults: tuple[EquipmentFault, ...] = ()
 
 
 def redundant_machines(inventory: Inventory) -> set[str]:
@@ -98,7 +102,8 @@ def redundancy_problems(found: Survey[HostParts], *, inventory: Inventory) -> li
     """List the hosts without an answer, and the parts that are down or at risk."""
     parts = list(list_parts(inventory, get_topology(inventory), found))
     apis = [f"{host}: {unit} does not answer." for host, own in found.items() for unit in own.silent]
-    return [*found.missing_problems(), *part_problems(parts, silent=found.missing), *apis]
+    faults = [fault.problem for own in found.values() for fault in own.faults]
+    return [*found.missing_problems(), *part_problems(parts, silent=found.missing), *apis, *faults]
 
 
 def list_parts(inventory: Inventory, topology: Topology, found: Mapping[str, HostParts]) -> Iterator[Part]:
@@ -176,8 +181,10 @@ def host_parts(task: Task, *, down: Mapping[str, Collection[str]] | None = None)
             risks[OBJECTS] = "the rings do not have all devices"
         elif len(layout.nodes) > 1 and not is_replicated(node):
             risks[OBJECTS] = f"the replicators of {node.name} have not yet copied everything"
+    faults = tuple(fault for fault in find_equipment_faults(node) if _PART_OF_EQUIPMENT[fault.kind] not in skipped)
+    works |= {_PART_OF_EQUIPMENT[fault.kind]: False for fault in faults}
     working = tuple(name for name, is_up in works.items() if is_up and name not in skipped)
-    return node.result(HostParts(working, risks, tuple(silent), has_virtual_ip, tuple(ceph_problems)))
+    return node.result(HostParts(working, risks, tuple(silent), has_virtual_ip, tuple(ceph_problems), faults))
 
 
 def _controller_risks(node: Node, works: Mapping[str, bool], *, has_lost_lan: bool) -> dict[str, str]:

@@ -21,7 +21,7 @@ from nornir_stack.lab.saves import Save
 from nornir_stack.tasks import maintenance
 from scripts.demo_cloud import FLOATING_IP, INVENTORY, SHELL_PORT, ask_instance
 from tests.integration import saved_labs
-from tests.integration.broken_units import FAULTS, break_and_repair, list_probe_resources
+from tests.integration.broken_units import FAULTS, break_and_repair, follow_advice, list_probe_resources
 from tests.integration.cloud_lab import enter, last_writer_wins, well
 from tests.integration.cluster_lab import measured
 from tests.integration.demo_cloud import PUBLIC_NAME, Demo, apis_answer, new_demo, run_openstack
@@ -202,6 +202,28 @@ def test_the_status_names_a_broken_unit_and_its_repair(demo: Demo, host: str, un
         enter(demo.lab, host, FAULTS[fault], unit)
         assert "The service is frozen" in demo.type("check maintenance.check_health", exit_code=1)
     break_and_repair(demo, host, unit, fault)
+
+
+@pytest.mark.parametrize(
+    ("host", "fault", "problem", "repair"),
+    [
+        ("control1", f"ip address delete {PUBLIC_ADDRESS}/32 dev lo", f"the virtual IP {PUBLIC_ADDRESS} is gone", ""),
+        ("host1", "ip link set ex1 down", "ex1, the NIC of the floating IPs, is down", ""),
+        ("host1", "ceph osd pause", "Run `ceph osd unpause`", "ceph osd unpause"),
+        ("control1", "chmod u-w /srv/node/d1", "Swift cannot write to /srv/node/d1", "chmod u+w /srv/node/d1"),
+    ],
+)
+def test_the_status_names_a_fault_although_all_units_run(demo: Demo, host: str, fault: str, problem: str, repair: str) -> None:
+    enter(demo.lab, host, fault)
+    status = demo.type("check site.status", exit_code=1)
+    assert ("Cloud down" in status, problem in " ".join(status.split())) == (True, True), status
+    if repair:
+        enter(demo.lab, host, repair)
+        assert "The cloud works" in demo.type("check site.status")
+    else:
+        follow_advice(demo, status)
+    socket.create_connection((PUBLIC_ADDRESS, 443), 10).close()
+    assert ask_instance("echo awake", timeout=60) == "awake"
 
 
 def test_the_probe_leaves_nothing(demo: Demo) -> None:

@@ -67,6 +67,7 @@ def site(tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch, mach
     site["control1"].answer("check_if_node_is_quorum_critical")
     site["control1"].answer("Logical_Router_Port", json.dumps({"data": []}))
     site["control1"].answer("read the statistics of Swift's replicators")
+    site["control1"].answer("read addresses, NICs and devices")
     return site
 
 
@@ -128,3 +129,14 @@ def test_a_part_that_is_known_to_be_down_is_not_asked(site: Site, monkeypatch: p
         monkeypatch.delattr(redundancy, reader)
     down = {"control1": ["virtual IPs", "APIs", MESSAGES, NETWORKS, DATABASE, OBJECTS]}
     assert survey(site.nr, bind(host_parts, down=down), hosts("control1"))["control1"].working == (GATEWAYS, "compute")
+
+
+@pytest.mark.parametrize(
+    ("fault", "part"),
+    [("address 10.77.32.20 missing", "virtual IPs"), ("nic ex1 unplugged", GATEWAYS), ("folder d1 closed", OBJECTS)],
+)
+def test_a_part_needs_more_than_its_programs(site: Site, fault: str, part: str) -> None:
+    assert part in read_parts(site).working
+    site["control1"].answer("read addresses, NICs and devices", fault)
+    parts = read_parts(site)
+    assert (part in parts.working, fault.split()[1] in parts.faults[0].problem) == (False, True)

@@ -18,6 +18,7 @@ from nornir_stack.tasks.openstack.door import RESTORE_MARKER
 from nornir_stack.tasks.openstack.neutron.ovn_cluster import ovn_state
 from nornir_stack.tasks.openstack.rabbitmq.cluster import rabbitmq_state
 from nornir_stack.tasks.openstack.services.registry import all_units
+from nornir_stack.tasks.openstack.status.equipment import EquipmentFault
 from nornir_stack.tasks.openstack.status.expected_units import required_units
 from nornir_stack.tasks.openstack.status.redundancy import DATABASE, MESSAGES, HostParts, host_parts
 from nornir_stack.tasks.openstack.upkeep import repair_units
@@ -48,8 +49,10 @@ class Cloud:
     def __init__(self, site, monkeypatch):
         self.site, self.states, self.systems, self.silent, self.steps = site, {}, {}, set(), []
         self.parts, self.has_data, self.own = ALL_PARTS, True, {}
+        self.disabled = set()
         self.api = Mock()
-        self.api.identity.services = self.api.compute.services = list
+        self.api.identity.services = list
+        self.api.compute.services = lambda: [self._describe_service(*program) for program in self._programs("nova-compute")]
         self.api.network.networks.return_value = []
         self.api.network.agents = self._list_agents
         self.api.block_storage.services = self._list_cinder
@@ -89,9 +92,7 @@ class Cloud:
         ]
 
     def _list_agents(self):
-        programs = self._programs(
-            "ovn-controller", "neutron-ovn-metadata-agent", "nova-compute", "nova-conductor", "nova-scheduler"
-        )
+        programs = self._programs("ovn-controller", "neutron-ovn-metadata-agent", "nova-conductor", "nova-scheduler")
         return [SimpleNamespace(host=host, binary=binary, is_alive=is_up, configuration={}) for host, binary, is_up in programs]
 
     def _list_cinder(self):
@@ -99,7 +100,11 @@ class Cloud:
             *self._programs("cinder-scheduler", "cinder-backup"),
             ("ceph@ceph", "cinder-volume", "ceph" not in self.silent),
         ]
-        return [SimpleNamespace(host=host, binary=binary, state="up" if is_up else "down") for host, binary, is_up in programs]
+        return [self._describe_service(*program) for program in programs]
+
+    def _describe_service(self, host, binary, is_up):
+        status = "disabled" if (host, binary) in self.disabled else "enabled"
+        return SimpleNamespace(host=host, binary=binary, state="up" if is_up else "down", status=status, is_forced_down=False)
 
     def _start(self, task, *, unit, **_):
         self._repair(task.host.name, unit, "start")
@@ -339,6 +344,23 @@ def test_an_api_that_hangs_is_restarted_unless_it_waits_for_a_cluster(cloud, dow
     cloud.parts = tuple(part for part in ALL_PARTS if part != down)
     cloud.own = {"silent": ("glance-api.service",), "ceph_problems": ceph}
     assert cloud.ask()[2].startswith(remedy)
+
+
+def test_tenants_need_one_enabled_service(cloud):
+    cloud.disabled = {("host1", "nova-compute")}
+    assert cloud.ask()[1] == ""
+    cloud.disabled = {("ceph@ceph", "cinder-volume"), *((host, "nova-compute") for host in cloud.site.nr.inventory.hosts)}
+    answer, problems, remedy = cloud.ask()
+    assert (answer.startswith("Cloud degraded"), remedy) == (True, "")
+    assert "no new instances" in problems
+    assert "openstack volume service set --enable" in problems
+
+
+@pytest.mark.parametrize("remedy", ["", "neutron.deploy_networks"])
+def test_a_deployment_is_no_advice_for_a_broken_nic(cloud, remedy):
+    cloud.own = {"faults": (EquipmentFault("nic", "ex1 is broken.", remedy),)}
+    _, problems, advice = cloud.ask()
+    assert ("ex1 is broken." in problems, advice) == (True, remedy)
 
 
 @pytest.mark.parametrize(("addresses", "exit_code"), [(["10.0.0.9", "10.0.0.10"], 0), (["10.0.0.10", "10.0.0.11"], 3)])
