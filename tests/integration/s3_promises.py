@@ -63,7 +63,7 @@ def a_finished_upload_stays_as_it_is(client, bucket):
     target = {**bucket, "Key": "a/ü"}
     upload, parts = start_upload(client, target)
     spare = client.upload_part(**upload, PartNumber=2, Body=b"spare")["ETag"]
-    client.complete_multipart_upload(**upload, MultipartUpload=parts)
+    assert client.complete_multipart_upload(**upload, MultipartUpload=parts)["Location"].startswith(client.meta.endpoint_url)
     client.complete_multipart_upload(**upload, MultipartUpload=parts)  # as after a lost answer
     assert_error("NoSuchUpload", client.upload_part, **upload, PartNumber=1, Body=b"late")
     other_parts = {"Parts": [{"ETag": spare, "PartNumber": 2}]}

@@ -41,10 +41,12 @@ _SIGNATURE = {
     *("awsaccesskeyid", "content-md5", "content-type", "expires", "signature", "timestamp"),
     *("x-amz-algorithm", "x-amz-credential", "x-amz-expires", "x-amz-signature", "x-amz-signedheaders"),
 }
+_ALGORITHMS = ("crc32", "crc32c", "crc64nvme", "sha1", "sha256")
+_NAME_AN_ALGORITHM = ("x-amz-checksum-algorithm", "x-amz-sdk-checksum-algorithm", "x-amz-trailer")
 # Swift implements these options, or they ask for nothing that Swift would have to do. A signed URL has them in its query.
 _OPTIONS = (
     *("x-amz-bypass-governance-retention", "x-amz-tagging-directive"),
-    *("x-amz-checksum-", "x-amz-sdk-checksum-algorithm", "x-amz-trailer"),
+    *(f"x-amz-checksum-{name}" for name in (*_ALGORITHMS, "mode", "type")),
     *("x-amz-content-sha256", "x-amz-date", "x-amz-decoded-content-length", "x-amz-security-token"),
     *("x-amz-api-version", "x-amz-optional-object-attributes", "x-amz-request-payer", "x-amz-te", "x-amz-user-agent"),
 )
@@ -95,6 +97,8 @@ def filter_factory(_global_options: object, **options: str) -> Callable[[Applica
             is_signed_url = "AWSAccessKeyId" in query or "X-Amz-Credential" in query
             if not (is_signed_url or environment.get("HTTP_AUTHORIZATION", "").startswith("AWS")):
                 return _forward_unsigned(application, environment, start_response)
+            if environment.get("HTTP_X_FORWARDED_PROTO") == "https":
+                environment["wsgi.url_scheme"] = "https"  # for the URL of a finished upload
             exchange = environment[EXCHANGE] = Exchange(environment["REQUEST_METHOD"], query)
             _check(exchange, environment, has_grants=has_grants)
             if exchange.refusal:
@@ -231,6 +235,8 @@ def _unknown_elements(body: bytes, *, has_grants: bool) -> list[str]:
 
 
 def _is_option(name: str, value: str) -> bool:
+    if name in _NAME_AN_ALGORITHM:
+        return value.strip().lower().removeprefix("x-amz-checksum-") in _ALGORITHMS
     return _is_listed(name, _OPTIONS) or (name, value.lower()) in _DEFAULTS
 
 
