@@ -58,7 +58,7 @@ def choose_disks(
     contents = _read(run, controller, cloud_contents, name="resources")
     selected = contents.select_resources(projects)
     run.warn(contents.project_warnings(projects))
-    for disk in unknown_disks(contents.resources, existing):
+    for disk in unknown_disks(contents.resources, [name for name in existing if name not in contents.uploads]):
         run.warn([f"Not saved, because the cloud does not know it: {disk}. {unknown_disk_advice(disk, existing)}"])
     if left_out := [str(resource) for resource in contents.resources if resource not in selected]:
         run.explain([f"'site_backup: projects' leaves out: {shorten_list(left_out)}."])

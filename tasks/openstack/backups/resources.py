@@ -15,6 +15,8 @@ from nornir_stack.text import did_you_mean
 POOLS = (pools.IMAGES, pools.VOLUMES, pools.INSTANCES)
 _PROJECTS = "SELECT id, name FROM project WHERE is_domain = 0"
 _IMAGES = "SELECT id, name, owner FROM images WHERE deleted = 0 AND status IN ('active', 'deactivated') AND size > 0"
+# Their disks are incomplete. Glance also keeps that of an upload which it has refused, until the image is deleted.
+_UPLOADS = "SELECT id FROM images WHERE deleted = 0 AND status NOT IN ('active', 'deactivated')"
 _VOLUMES = """SELECT COALESCE(_name_id, id), display_name, project_id FROM volumes
 WHERE deleted = 0 AND host IS NOT NULL AND status <> 'creating'"""
 # An instance that boots from a volume has no image, and a shelved one has no host.
@@ -55,10 +57,11 @@ class Resource:
 
 @dataclass(frozen=True)
 class CloudContents:
-    """The names of all projects, and all resources with disks."""
+    """The names of all projects, all resources with disks, and the disks of the images that are not finished."""
 
     projects: tuple[str, ...]
     resources: tuple[Resource, ...]
+    uploads: tuple[str, ...] = ()
 
     def select_resources(self, projects: Literal["all"] | Sequence[str]) -> list[Resource]:
         """Return all images, and the volumes and instances of these projects."""
@@ -97,7 +100,8 @@ def cloud_contents(task: Task) -> Result[CloudContents]:
             is_active=bool(is_active),
         )
         resources.append(instance)
-    return node.result(CloudContents(tuple(names.values()), tuple(resources)))
+    uploads = tuple(f"{pools.IMAGES}/{uuid}" for (uuid,) in query_as_service(node, topology, "glance", _UPLOADS))
+    return node.result(CloudContents(tuple(names.values()), tuple(resources), uploads))
 
 
 def compute_ids(task: Task) -> Result[dict[str, str]]:

@@ -196,9 +196,11 @@ def test_a_part_of_the_cloud_is_no_backup(new_cloud: NewCloud, limit: str) -> No
 
 def test_a_disk_that_the_cloud_does_not_know_is_named(new_cloud: NewCloud) -> None:
     cloud = new_cloud(host="vault")
-    cloud.disks.append("vms/younger_disk")
+    cloud.disks += ["vms/younger_disk", "images/unfinished"]
+    cloud.contents = replace(cloud.contents, uploads=("images/unfinished",))
     report = cloud.site.run(site.backup())
     assert (report.exit_code, "`rbd remove vms/younger_disk`" in report.to_json()) == (3, True)
+    assert "rbd remove images/unfinished" not in report.to_json()
 
 
 def test_what_users_delete_meanwhile_frees_its_space(new_cloud: NewCloud) -> None:
