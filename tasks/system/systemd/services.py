@@ -225,7 +225,9 @@ def systemctl_verbs(
         raise UsageError(f"{unit.name}: a masked service cannot be started or enabled")
     stays_masked = unit.masked if masked is None else masked
     if stays_masked and not masked and (state == "started" or enabled):
-        raise RefusedError(f"{unit.name} is masked, so it must not start. To allow a start, set masked=no.")
+        raise RefusedError(
+            f"{unit.name} is masked, so it must not start. To allow that, run system.service unit={unit.name} masked=no."
+        )
     verbs = []
     # --runtime undoes what is valid until the next boot only. Without it, the change is permanent (systemctl(1)).
     if masked is False and unit.masked:
