@@ -12,7 +12,13 @@ from nornir_stack.tasks.openstack.api.lookups import find_project, find_provider
 from nornir_stack.tasks.openstack.declared.cloud_host import cloud_settings
 from nornir_stack.tasks.openstack.declared.neutron_settings import NeutronSettings, Project
 from nornir_stack.tasks.openstack.keystone.member_passwords import check_passwords, create_user, record_password
-from nornir_stack.tasks.openstack.neutron.security_rules import IngressRule, missing_rules, parse_ingress_rules
+from nornir_stack.tasks.openstack.neutron.security_rules import (
+    DECLARED,
+    IngressRule,
+    declared_traffic,
+    missing_rules,
+    parse_ingress_rules,
+)
 from nornir_stack.tasks.openstack.services.old_releases import MEMBER_ROLE
 from nornir_stack.text import did_you_mean
 
@@ -38,6 +44,7 @@ class ProjectState:
         users: Name to ID of all users of the domain `Default`.
         members: Names of the project's members.
         ingress_rules: What the default security group allows from IPv4 addresses.
+        own_rules: Those of these rules that an earlier run has created, by their IDs.
         quotas: The quotas that the inventory declares.
     """
 
@@ -53,6 +60,7 @@ class ProjectState:
     users: Mapping[str, str] = field(default_factory=dict)
     members: frozenset[str] = frozenset()
     ingress_rules: frozenset[IngressRule] = frozenset()
+    own_rules: Mapping[str, IngressRule] = field(default_factory=dict)
     quotas: Mapping[str, int] = field(default_factory=dict)
 
 
@@ -71,7 +79,7 @@ class ProjectResult:
 
 @parses_arguments
 def project(task: Task, *, project: str) -> Result[ProjectResult]:
-    """Create a project of the inventory, or add what it lacks.
+    """Create a project of the inventory, or add what it lacks. A port that it has opened is closed when it leaves the inventory.
 
     Existing objects keep their IDs, and existing users keep their passwords. So the task refuses a password that was edited in the
     inventory, until it is also set in Keystone.
@@ -241,6 +249,14 @@ def _change_security_group(cloud: OpenStackClient, project: str, desired: Projec
         traffic = protocol if port is None else f"{protocol} port {port}"
         create = partial(_create_ingress_rule, project=project, protocol=protocol, port=port)
         cloud.change(f"allow {traffic} in the default security group of {project}", create)
+    for rule_id, rule in current.own_rules.items():
+        if (rule.protocol, rule.first) not in declared_traffic(desired):
+            delete = partial(_delete_rule, rule_id=rule_id)
+            cloud.change(f"no longer allow {rule} in the default security group of {project}", delete, idempotent=True)
+
+
+def _delete_rule(cloud: Any, *, rule_id: str) -> None:
+    cloud.network.delete_security_group_rule(rule_id)
 
 
 def _create_ingress_rule(cloud: Any, *, project: str, protocol: str, port: int | None) -> None:
@@ -250,6 +266,7 @@ def _create_ingress_rule(cloud: Any, *, project: str, protocol: str, port: int |
         direction="ingress",
         ether_type="IPv4",
         protocol=protocol,
+        description=DECLARED,
         project_id=project_id,
         **({} if port is None else {"port_range_min": port, "port_range_max": port}),
     )
@@ -275,7 +292,7 @@ def read_project_state(cloud: Any, name: str, desired: Project) -> ProjectState:
     group = _find_owned(cloud, "security_groups", project.id, "default")
     ports = list(network.ports(device_id=router.id)) if router else []
     external_id = (router.external_gateway_info or {}).get("network_id") if router else None
-    rules = network.security_group_rules(security_group_id=group.id, direction="ingress") if group else ()
+    rules = list(network.security_group_rules(security_group_id=group.id, direction="ingress")) if group else []
     return ProjectState(
         project=project.id,
         role=role,
@@ -289,6 +306,7 @@ def read_project_state(cloud: Any, name: str, desired: Project) -> ProjectState:
         users=users,
         members=frozenset(user for user, user_id in users.items() if user_id in member_ids),
         ingress_rules=parse_ingress_rules(rules),
+        own_rules={rule.id: IngressRule(rule.protocol, rule.port_range_min) for rule in rules if rule.description == DECLARED},
         quotas=_read_quotas(cloud, project.id, frozenset(desired.quotas)),
     )
 

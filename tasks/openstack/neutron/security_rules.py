@@ -7,6 +7,7 @@ from typing import Any
 from nornir_stack.tasks.openstack.declared.neutron_settings import Project
 
 _SSH_AND_ICMP: tuple[tuple[str, int | None], ...] = (("icmp", None), ("tcp", 22))  # protocol and port
+DECLARED = "declared in the inventory"  # the description of our rules
 _ALL_ADDRESSES = "0.0.0.0/0"
 _PROTOCOL_NUMBERS = {"icmp": "1", "tcp": "6"}  # Neutron accepts both forms
 
@@ -47,6 +48,10 @@ def parse_ingress_rules(rules: Iterable[Any]) -> frozenset[IngressRule]:
 
 def missing_rules(desired: Project, rules: Iterable[IngressRule]) -> list[tuple[str, int | None]]:
     """Return protocol and port of the declared traffic that the security group does not allow from all addresses."""
-    wanted = [*(_SSH_AND_ICMP if desired.allow_ssh_and_icmp else ()), *(("tcp", port) for port in desired.allow_tcp)]
     for_all = [rule for rule in rules if rule.source == _ALL_ADDRESSES]
-    return [(protocol, port) for protocol, port in wanted if not any(rule.covers(protocol, port) for rule in for_all)]
+    return [traffic for traffic in declared_traffic(desired) if not any(rule.covers(*traffic) for rule in for_all)]
+
+
+def declared_traffic(desired: Project) -> list[tuple[str, int | None]]:
+    """Return protocol and port of all that the inventory allows."""
+    return [*(_SSH_AND_ICMP if desired.allow_ssh_and_icmp else ()), *(("tcp", port) for port in desired.allow_tcp)]

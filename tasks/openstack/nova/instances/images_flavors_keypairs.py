@@ -1,6 +1,7 @@
 """Create what instances need: images in Glance, flavors and key pairs in Nova."""
 
 import hashlib
+import json
 import urllib.request
 from collections.abc import Mapping
 from functools import partial
@@ -37,6 +38,7 @@ _IMPORT_SECONDS = 3600.0
 _SHA256 = "owner_specified.openstack.sha256"
 # Where an image with a `source` came from: the checksum of the URL, which may have a token, and the name of the downloaded file.
 _SOURCE, _FILE = "nornir_stack_source", "nornir_stack_file"
+_DECLARED = "nornir_stack_properties"  # the names of the declared properties, as a JSON list
 # Glance's properties of an image with a separate kernel (Nova's manual, "Image metadata").
 _BOOT_PROPERTIES = ("kernel_id", "ramdisk_id", "os_command_line")
 # An image in these states does not have all its content (Glance's manual, "Image statuses").
@@ -144,6 +146,8 @@ def image(task: Task, *, image: str) -> Result[str]:
         )
 
     wanted = {**declared.properties, **_boot_properties(cloud, image, declared), **origin}
+    if declared.properties or _DECLARED in current:
+        wanted[_DECLARED] = json.dumps(sorted(declared.properties))
     if image_id:
         _set_properties(cloud, image, current, wanted)
     else:
@@ -228,8 +232,8 @@ def _usable_image(cloud: OpenStackClient, name: str, path: str, checksum: str, *
 
 
 def _set_properties(cloud: OpenStackClient, name: str, current: Mapping[str, Any], wanted: Mapping[str, str]) -> None:
-    """Set properties of an existing image. Others stay. Raise RefusedError if it has a kernel that is no longer declared."""
-    for key in _BOOT_PROPERTIES:
+    """Set properties of an existing image. Others stay. Raise RefusedError if it has one that is no longer declared."""
+    for key in (*_BOOT_PROPERTIES, *json.loads(current.get(_DECLARED, "[]"))):
         if current.get(key) and key not in wanted:
             raise RefusedError(
                 f"The image {name} has the property {key}, but the inventory does not declare it. Give the new image another name,"

@@ -122,6 +122,15 @@ def test_an_undeclared_project_is_refused(scripted: Script) -> None:
     assert "Did you mean 'shop'" in build(scripted).refusal(bind(project, project="shoop"))
 
 
+def test_a_port_that_leaves_the_inventory_is_closed(scripted: Script, cloud: MemoryCloud) -> None:
+    """The rules of members stay."""
+    cloud.item("security_group_rule", "all").update(protocol="tcp", port_range_min=80, port_range_max=80)
+    assert build(scripted, allow_ssh_and_icmp=False, allow_tcp=[23]).run(deploy_projects()).ok
+    assert build(scripted, allow_ssh_and_icmp=False, allow_tcp=[23]).run(deploy_projects()).changed == ()
+    assert build(scripted, allow_ssh_and_icmp=False).run(deploy_projects()).ok
+    assert [rule.port_range_min for rule in cloud.items["security_group_rule"]] == [80]
+
+
 def test_an_edited_password_is_refused_until_it_is_set(scripted: Script, cloud: MemoryCloud) -> None:
     """No run replaces a password, which the member may have chosen."""
     edited = {"users": {"ann": Secret(literal="the-next-word")}}

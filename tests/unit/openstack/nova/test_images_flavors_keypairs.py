@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import io
+import json
 from typing import TYPE_CHECKING, Any
 from unittest.mock import Mock
 
@@ -127,9 +128,21 @@ def test_only_different_properties_are_set(
     scripted: Script, cloud: MemoryCloud, file: Path, properties: dict[str, str], requests: list[str]
 ) -> None:
     """Other properties of the image stay."""
-    cloud.add("image", "debian", **UPLOADED, hw_vif_model="e1000", owner="admin")
+    cloud.add(
+        "image", "debian", **UPLOADED, hw_vif_model="e1000", owner="admin", nornir_stack_properties=json.dumps(list(properties))
+    )
     assert build(scripted, file, properties=properties).run(IMAGE, on=CLOUD).ok
     assert [request.removeprefix("update_image_properties ") for request in cloud.requests] == requests
+
+
+def test_a_property_that_leaves_the_inventory_is_not_ignored(scripted: Script, cloud: MemoryCloud, file: Path) -> None:
+    debian = cloud.add("image", "debian", **UPLOADED)
+    assert build(scripted, file, properties={"hw_vif_model": "e1000"}).run(IMAGE, on=CLOUD).ok
+    assert "unset --property hw_vif_model debian" in build(scripted, file).refusal(IMAGE, on=CLOUD)
+    del debian["hw_vif_model"]
+    assert build(scripted, file).run(IMAGE, on=CLOUD).ok
+    debian["hw_vif_model"] = "set by hand"
+    assert build(scripted, file).run(IMAGE, on=CLOUD).ok
 
 
 def test_a_wrong_download_does_not_become_the_image(scripted: Script, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
