@@ -31,6 +31,8 @@ def cluster_problems(state: CephState) -> list[str]:
         problems.append(f"Ceph is full ({_percent(state.fullest)}), and has stopped all writes. Run ceph.unfreeze.")
     elif _ALMOST_FULL.intersection(state.checks):
         problems.append(_describe_filling(state))
+    if state.is_laggy and "SLOW_OPS" in state.checks:  # either alone also happens under load, and passes
+        problems.append("Requests to Ceph hang in laggy placement groups. Run ceph.rolling_restart.")
     severe = {*_SEVERE, *state.errors} - IS_FULL
     return problems + [f"Ceph reports {name}: {message}." for name, message in state.checks.items() if name in severe]
 

@@ -37,6 +37,7 @@ class CephState:
         fullest: The used share of the fullest OSD.
         is_clean: All data have all their copies.
         is_paused: An operator has stopped reads or writes.
+        is_laggy: A placement group holds requests back, because its lease for reads has expired.
     """
 
     COLUMNS: ClassVar = ("health", "own_osds")
@@ -52,6 +53,7 @@ class CephState:
     total: int = 0
     is_clean: bool = False
     is_paused: bool = False
+    is_laggy: bool = False
 
     @property
     def full_ratio(self) -> float:
@@ -111,6 +113,7 @@ def parse_state(text: str) -> CephState:
         total=space["bytes_total"],
         is_clean=_is_clean(answers.get("groups", {}), osd_map["pools"]),
         is_paused="pause" in osd_map.get("flags", ""),  # pauserd or pausewr
+        is_laggy=any("laggy" in group["state"] for group in answers.get("groups", {}).get("pg_stats", ())),
     )
 
 

@@ -146,8 +146,11 @@ def parse_rabbitmq(text: str, controllers: Sequence[str] = ()) -> MemberState:
     if not answer:
         return MemberState(has_data=data == "data", healthy=False)
     hosts = {member_name(host): host for host in controllers}
-    members = [hosts.get(name, name.partition("@")[2]) for name in json.loads(answer)["running_nodes"]]
-    return MemberState(has_data=True, healthy=bool(members), members=members)
+    status = json.loads(answer)
+    members = [hosts.get(name, name.partition("@")[2]) for name in status["running_nodes"]]
+    alarms = [f"{alarm['node']} lacks {alarm.get('resource', 'file descriptors')}" for alarm in status.get("alarms", ())]
+    problem = f"RabbitMQ blocks all publishers: {', '.join(alarms)}" if alarms else ""
+    return MemberState(has_data=True, healthy=bool(members), members=members, problem=problem)
 
 
 def has_critical_queue(node: Node) -> bool:

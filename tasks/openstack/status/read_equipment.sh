@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Print `KIND NAME STATE` for each that is broken. Arguments: pairs of KIND (address, nic or folder) and NAME
+# Print `KIND NAME STATE` for each that is broken. Arguments: pairs of KIND (address, nic, chassis or folder) and NAME
 while [ $# -gt 1 ]; do
     state=
     case $1 in
@@ -13,6 +13,7 @@ while [ $# -gt 1 ]; do
             state=unplugged
         fi
         ;;
+    chassis) [ "$(ovn-appctl --timeout=3 --target="$2" connection-status 2>/dev/null)" != "not connected" ] || state=disconnected ;;
     # This also fails on a file system that an error has made read-only.
     folder) setpriv --reuid=swift --regid=swift --clear-groups test -w "$2/." 2>/dev/null || state=closed ;;
     esac

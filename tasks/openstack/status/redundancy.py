@@ -8,7 +8,7 @@ from http import HTTPStatus
 from nornir.core.inventory import Inventory
 from nornir.core.task import Task
 
-from nornir_stack import Check, Node, Result, Selector, Survey, UsageError, hosts, join_words
+from nornir_stack import Check, MemberState, Node, Result, Selector, Survey, UsageError, hosts, join_words
 from nornir_stack.tasks.ceph.door import ceph_state, count_ceph_copies, find_ceph_problems
 from nornir_stack.tasks.galera.door import member_status
 from nornir_stack.tasks.loadbalancer.door import backend_status, virtual_ip_status
@@ -42,7 +42,7 @@ from nornir_stack.tasks.vm.door import machine_of
 
 VIRTUAL_IPS, APIS, DATABASE, MESSAGES = "virtual IPs", "APIs", "database", "messages"
 NETWORKS, GATEWAYS, INSTANCES, DISKS, OBJECTS = "networks", "gateways", "compute", "disks", "objects"
-_PART_OF_EQUIPMENT = {"address": VIRTUAL_IPS, "nic": GATEWAYS, "folder": OBJECTS}
+_PART_OF_EQUIPMENT = {"address": VIRTUAL_IPS, "nic": GATEWAYS, "chassis": GATEWAYS, "folder": OBJECTS, "alarm": MESSAGES}
 _RETURN_SECONDS = 3600.0  # Ceph copies what a machine has missed, and a member may need an SST
 
 
@@ -154,6 +154,7 @@ def host_parts(task: Task, *, down: Mapping[str, Collection[str]] | None = None)
     risks: dict[str, str] = {}
     silent: list[str] = []
     has_virtual_ip, ceph_problems = False, []
+    faults = [fault for fault in find_equipment_faults(node) if _PART_OF_EQUIPMENT[fault.kind] not in skipped]
     if CONTROLLER.matches(task.host):
         balancer = virtual_ip_status(task).value
         has_virtual_ip = balancer.has_address
@@ -162,7 +163,9 @@ def host_parts(task: Task, *, down: Mapping[str, Collection[str]] | None = None)
         if APIS not in skipped:
             silent += _find_silent(node, _list_apis(topology))
         works[APIS] = "apache2" in proxies and not silent
-        works[MESSAGES] = MESSAGES not in skipped and rabbitmq_state(task).value.healthy
+        broker = None if MESSAGES in skipped else rabbitmq_state(task).value
+        works[MESSAGES] = bool(broker and broker.healthy)
+        faults += _list_alarms(broker)
         works[NETWORKS] = NETWORKS not in skipped and has_ovn(topology) and ovn_state(task).value.healthy
         if topology.is_redundant and not skipped:
             risks = _controller_risks(node, works, has_lost_lan=balancer.has_lost_lan)
@@ -181,10 +184,13 @@ def host_parts(task: Task, *, down: Mapping[str, Collection[str]] | None = None)
             risks[OBJECTS] = "the rings do not have all devices"
         elif len(layout.nodes) > 1 and not is_replicated(node):
             risks[OBJECTS] = f"the replicators of {node.name} have not yet copied everything"
-    faults = tuple(fault for fault in find_equipment_faults(node) if _PART_OF_EQUIPMENT[fault.kind] not in skipped)
     works |= {_PART_OF_EQUIPMENT[fault.kind]: False for fault in faults}
     working = tuple(name for name, is_up in works.items() if is_up and name not in skipped)
-    return node.result(HostParts(working, risks, tuple(silent), has_virtual_ip, tuple(ceph_problems), faults))
+    return node.result(HostParts(working, risks, tuple(silent), has_virtual_ip, tuple(ceph_problems), tuple(faults)))
+
+
+def _list_alarms(broker: MemberState | None) -> list[EquipmentFault]:
+    return [EquipmentFault("alarm", f"{broker.problem}.", "maintenance.check_health")] if broker and broker.problem else []
 
 
 def _controller_risks(node: Node, works: Mapping[str, bool], *, has_lost_lan: bool) -> dict[str, str]:

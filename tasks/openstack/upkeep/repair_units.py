@@ -78,8 +78,10 @@ def continue_units(task: Task, *, faults: Faults) -> None:
     for unit in faults[node.name]:
         thaw_unit(node, unit)
         # A member that was suspended may not notice that the others have given it up, and would stay partitioned.
-        # It has served no client, so it does not wait for a turn.
-        if unit == RABBITMQ_UNIT.name and get_topology(task.nornir.inventory).is_redundant:
+        # An OSD without replicas does not renew the expired leases of its placement groups, so reads would hang.
+        # Both have served no client, so they do not wait for a turn.
+        is_member = unit == RABBITMQ_UNIT.name and get_topology(task.nornir.inventory).is_redundant
+        if is_member or unit.startswith("ceph-osd@"):
             node.change("systemctl", "restart", "--", unit, timeout=_ANSWER_SECONDS)
 
 
@@ -106,6 +108,7 @@ def _part_problems(found: Survey[HostParts], *, inventory: Inventory) -> list[st
     problems = found.missing_problems()
     for host, own in found.items():
         problems += [f"{host}: {unit} does not answer." for unit in own.silent]
+        problems += [fault.problem for fault in own.faults]
     for part in list_parts(inventory, get_topology(inventory), found):
         problems += [f"{part.name}: down on {host}." for host in part.machines if host in found and host not in part.working]
     return problems

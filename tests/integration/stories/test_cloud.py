@@ -40,6 +40,7 @@ INTERNAL_NAME = "services.demo.internal"
 OWN_ADDRESS = re.compile(
     r"(my_ip|bind_host|bind_ip|html5proxy_host|server_listen|server_proxyclient_address|ovn_[ns]b_connection) *="
 )
+OVN_REMOTE = f"ovs-vsctl set Open_vSwitch . external_ids:ovn-remote=ssl:{CONTROLLER}"
 FOLDERS = "/etc/keystone /etc/glance /etc/placement /etc/nova /etc/neutron /etc/cinder /etc/swift/proxy-server.conf"
 
 
@@ -210,6 +211,8 @@ def test_the_status_names_a_broken_unit_and_its_repair(demo: Demo, host: str, un
         ("control1", f"ip address delete {PUBLIC_ADDRESS}/32 dev lo", f"the virtual IP {PUBLIC_ADDRESS} is gone", ""),
         ("host1", "ip link set ex1 down", "ex1, the NIC of the floating IPs, is down", ""),
         ("host1", "ceph osd pause", "Run `ceph osd unpause`", "ceph osd unpause"),
+        ("host1", f"{OVN_REMOTE}:6649", "ovn-controller has no connection", f"{OVN_REMOTE}:6642"),
+        ("control1", "rabbitmqctl set_disk_free_limit 9000GB", "lacks disk", "rabbitmqctl set_disk_free_limit 50MB"),
         ("control1", "chmod u-w /srv/node/d1", "Swift cannot write to /srv/node/d1", "chmod u+w /srv/node/d1"),
     ],
 )
@@ -218,12 +221,20 @@ def test_the_status_names_a_fault_although_all_units_run(demo: Demo, host: str, 
     status = demo.type("check site.status", exit_code=1)
     assert ("Cloud down" in status, problem in " ".join(status.split())) == (True, True), status
     if repair:
-        enter(demo.lab, host, repair)
+        enter(demo.lab, host, f"{repair} && sleep 3")  # OVN and RabbitMQ need a moment
         assert "The cloud works" in demo.type("check site.status")
     else:
         follow_advice(demo, status)
     socket.create_connection((PUBLIC_ADDRESS, 443), 10).close()
     assert ask_instance("echo awake", timeout=60) == "awake"
+
+
+def test_a_read_ends_after_the_repair_of_a_frozen_osd(demo: Demo) -> None:
+    """Its leases for reads last 16 seconds."""
+    enter(demo.lab, "host1", FAULTS["frozen"], "ceph-osd@0.service")
+    enter(demo.lab, "host1", "systemd-run sh -c 'rados -p images ls && touch /run/listed' && sleep 20")
+    demo.type("run site.repair_services")
+    wait_for(lambda: "listed" in enter(demo.lab, "host1", "ls /run").split(), 60, "the list of objects")
 
 
 def test_the_probe_leaves_nothing(demo: Demo) -> None:

@@ -68,7 +68,7 @@ class CephModel:
         self.applications: dict[str, dict[str, Any]] = {"own": {"rbd": {}}}
         self.limits = {"nearfull": 0.7, "backfillfull": 0.8, "full": 0.85}
         self.fullest, self.is_clean = 0.1, True
-        self.map_flags = "sortbitwise"
+        self.map_flags, self.group_state = "sortbitwise", "active+clean"
         for name in settings:
             self._answer(name)
 
@@ -141,7 +141,7 @@ class CephModel:
             checks["OSD_BACKFILLFULL" if self.fullest >= self.limits["backfillfull"] else "OSD_NEARFULL"] = "HEALTH_WARN"
         health = {name: {"severity": severity, "summary": {"message": "details"}} for name, severity in checks.items()}
         # Without its copies a group still says `clean`, as it does directly after a change of the pool.
-        group = {"pgid": "0.1f", "state": "active+clean", "acting": [0, 1, 2] if self.is_clean else [0]}
+        group = {"pgid": "0.1f", "state": self.group_state, "acting": [0, 1, 2] if self.is_clean else [0]}
         space = {"bytes_used": int(self.fullest * 100 * GIB), "bytes_total": 100 * GIB}
         pools = [
             {

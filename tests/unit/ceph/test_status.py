@@ -45,6 +45,14 @@ def test_a_paused_ceph_is_down(scripted: Script) -> None:
     assert (report.is_outage, "ceph osd unpause" in reasons(report)) == (True, True)
 
 
+def test_a_laggy_group_is_a_problem_once_requests_hang(scripted: Script) -> None:
+    model = deployed(scripted, c1=FILE)
+    model.group_state = "active+clean+laggy"
+    assert model.site.run(ceph.status(), dry_run=True).ok
+    model.checks["SLOW_OPS"] = "HEALTH_WARN"
+    assert "Run ceph.rolling_restart" in reasons(model.site.run(ceph.status(), dry_run=True))
+
+
 @pytest.mark.parametrize(("pool", "applications", "exit_code"), [("new", ["rbd"], 0), (".mgr", [], 0), ("new", [], 3)])
 def test_only_a_pool_that_stays_without_an_application_is_reported(
     scripted: Script, pool: str, applications: list[str], exit_code: int

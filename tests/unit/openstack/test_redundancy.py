@@ -60,7 +60,7 @@ def site(tmp_path: Path, scripted: Script, monkeypatch: pytest.MonkeyPatch, mach
     set_state(monkeypatch, "virtual_ip_status", OWNER)
     set_state(monkeypatch, "backend_status", with_drained("web1"))
     set_state(monkeypatch, "member_status", SimpleNamespace(synced=True))
-    set_state(monkeypatch, "rabbitmq_state", SimpleNamespace(healthy=True))
+    set_state(monkeypatch, "rabbitmq_state", SimpleNamespace(healthy=True, problem=""))
     set_state(monkeypatch, "ovn_state", SimpleNamespace(healthy=True))
     monkeypatch.setattr(redundancy, "list_running", lambda _, units: units)
     monkeypatch.setattr(redundancy, "_answers", lambda *_: True)
@@ -104,7 +104,7 @@ def test_rings_that_have_not_grown_are_a_risk(site: Site, monkeypatch: pytest.Mo
 def test_a_member_that_is_down_does_not_judge_its_cluster(
     site: Site, monkeypatch: pytest.MonkeyPatch, reader: str, part: str, risk: str
 ) -> None:
-    set_state(monkeypatch, reader, SimpleNamespace(healthy=False))
+    set_state(monkeypatch, reader, SimpleNamespace(healthy=False, problem=""))
     site["control1"].answer(*FAULTS[risk])
     parts = read_parts(site)
     assert part not in parts.working
