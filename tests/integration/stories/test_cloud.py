@@ -229,12 +229,26 @@ def test_the_status_names_a_fault_although_all_units_run(demo: Demo, host: str, 
     assert ask_instance("echo awake", timeout=60) == "awake"
 
 
-def test_a_read_ends_after_the_repair_of_a_frozen_osd(demo: Demo) -> None:
+def test_the_status_fails_if_no_service_takes_work(demo: Demo) -> None:
+    def switch(cloud: Any, verb: str) -> None:
+        for api, binary in ((cloud.compute, "nova-compute"), (cloud.block_storage, "cinder-volume")):
+            for service in [each for each in api.services() if each.binary == binary]:
+                getattr(api, f"{verb}_service")(service)
+
+    demo.ask(partial(switch, verb="disable"))
+    try:
+        status = demo.type("check site.status", exit_code=1)
+    finally:
+        demo.ask(partial(switch, verb="enable"))
+    assert ("no new instances" in status, "no new volumes" in status) == (True, True), status
+
+
+def test_no_placement_group_lags_after_the_repair_of_a_frozen_osd(demo: Demo) -> None:
     """Its leases for reads last 16 seconds."""
-    enter(demo.lab, "host1", FAULTS["frozen"], "ceph-osd@0.service")
-    enter(demo.lab, "host1", "systemd-run sh -c 'rados -p images ls && touch /run/listed' && sleep 20")
+    enter(demo.lab, "host1", f"{FAULTS['frozen']} && sleep 20", "ceph-osd@0.service")
     demo.type("run site.repair_services")
-    wait_for(lambda: "listed" in enter(demo.lab, "host1", "ls /run").split(), 60, "the list of objects")
+    assert "laggy" not in enter(demo.lab, "host1", "sleep 6 && ceph pg stat")
+    assert ask_instance("echo kept >/note && sync && cat /note", timeout=60) == "kept"
 
 
 def test_the_probe_leaves_nothing(demo: Demo) -> None:

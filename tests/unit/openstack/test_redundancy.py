@@ -11,6 +11,7 @@ import pytest
 
 from nornir_stack import bind, hosts, survey
 from nornir_stack.tasks.loadbalancer.door import VirtualIpStatus
+from nornir_stack.tasks.openstack.rabbitmq.cluster import parse_rabbitmq
 from nornir_stack.tasks.openstack.status import redundancy
 from nornir_stack.tasks.openstack.status.redundancy import (
     DATABASE,
@@ -140,3 +141,10 @@ def test_a_part_needs_more_than_its_programs(site: Site, fault: str, part: str) 
     site["control1"].answer("read addresses, NICs and devices", fault)
     parts = read_parts(site)
     assert (part in parts.working, fault.split()[1] in parts.faults[0].problem) == (False, True)
+
+
+def test_a_broker_with_an_alarm_takes_no_messages(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    status = {"running_nodes": ["rabbit@control1"], "alarms": [{"node": "rabbit@control2", "resource": "disk"}]}
+    set_state(monkeypatch, "rabbitmq_state", parse_rabbitmq(f"data\n{json.dumps(status)}"))
+    parts = read_parts(site)
+    assert (MESSAGES in parts.working, "rabbit@control2 lacks disk" in parts.faults[0].problem) == (False, True)

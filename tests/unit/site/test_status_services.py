@@ -205,6 +205,12 @@ def test_the_clusters_come_before_their_clients(cloud):
     assert [command.argv[-1] for command in cloud.site["control2"].commands("restart")] == ["rabbitmq-server.service"]
 
 
+def test_a_frozen_osd_is_restarted(cloud):
+    cloud.states["host1", "ceph-osd@1.service"] = FROZEN
+    assert cloud.site.run(repair_services()).ok
+    assert cloud.site.changes[-1] == "host1: systemctl restart -- ceph-osd@1.service"
+
+
 @pytest.mark.parametrize("machines", [3])
 def test_the_daemons_of_ceph_replace_each_other(cloud):
     cloud.states["host2", "ceph-osd@2.service"] = STOPPED
