@@ -88,7 +88,8 @@ def existing_image(folder: Path, status: str, **declared: object) -> tuple[Any, 
     """Return a cloud that has the image `debian`, and an inventory that declares it."""
     (folder / "disk").write_bytes(b"QFI\xfb")
     found = row(id="g", status=status, properties={"owner_specified.openstack.sha256": compute_sha256(str(folder / "disk"))})
-    answer = row(json=lambda: {"id": "g", "min_disk": 2, "hw_vif_model": "e1000"})
+    record = {"nornir_stack_properties": '["hw_vif_model", "min_disk"]'}
+    answer = row(json=lambda: {"id": "g", "min_disk": 2, "hw_vif_model": "e1000", **record})
     cloud = row(image=row(find_image=lambda _: found, get=lambda *_, **__: answer))
     return cloud, {"nova": {"images": {"debian": {"file": str(folder / "disk"), **declared}}}}
 
